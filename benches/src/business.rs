@@ -9,7 +9,7 @@ use wmall_chain_api::{Bytes, ChainApiClient, KeyFile, Stage};
 use wmall_chain_runtime::{assets, council, mall, payments};
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_devnet::{Devnet, UpOptions};
-use wmall_ledger::{AccountId, AssetId, Body, Transaction};
+use wmall_ledger::{AccountId, AssetId, Body, NEWEST_PROTOCOL, Transaction};
 use wmall_runtime::clock::now_ms;
 
 use crate::ledger::{connect, signed, submit, validators};
@@ -46,10 +46,7 @@ impl Net {
         options.settings.merchants = 1;
         options.settings.protocol = protocol;
         let devnet = Devnet::up(directory, binary, &options).await?;
-        let config = ClientConfig::load(&devnet.layout().client())?
-            .chain
-            .context("the devnet has no chain")?;
-        let chain = ChainClient::new(&config, Duration::from_secs(120))?;
+        let chain = Self::client(&devnet)?;
         let keys = (0..ACCOUNTS)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
@@ -70,6 +67,13 @@ impl Net {
             .await?;
         }
         Ok(net)
+    }
+
+    pub(crate) fn client(devnet: &Devnet) -> Result<ChainClient> {
+        let config = ClientConfig::load(&devnet.layout().client())?
+            .chain
+            .context("the devnet has no chain")?;
+        Ok(ChainClient::new(&config, Duration::from_secs(120))?)
     }
 
     pub(crate) fn key(&self, name: &str) -> Result<KeyFile> {
@@ -298,9 +302,9 @@ pub(crate) fn compare(
 }
 
 pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    let mut old = Net::up(&directory.join("old"), binary, 3).await?;
-    let mut open = Net::up(&directory.join("open"), binary, 4).await?;
-    let mut restricted = Net::up(&directory.join("restricted"), binary, 4).await?;
+    let mut old = Net::up(&directory.join("old"), binary, NEWEST_PROTOCOL - 1).await?;
+    let mut open = Net::up(&directory.join("open"), binary, NEWEST_PROTOCOL).await?;
+    let mut restricted = Net::up(&directory.join("restricted"), binary, NEWEST_PROTOCOL).await?;
     restricted.set("ledger.restricted", 1).await?;
     let mut runs = Vec::new();
     for _ in 0..5 {
@@ -312,7 +316,14 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
     }
     let [before, plain, sponsored] =
         [0, 1, 2].map(|at| median(runs.iter().map(|run| run[at]).collect()));
-    compare(report, "transfers", plain, "protocol 3", before, 0.95);
+    compare(
+        report,
+        "transfers",
+        plain,
+        "the previous protocol",
+        before,
+        0.95,
+    );
     compare(
         report,
         "transfers under an allowance",
@@ -340,7 +351,7 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
 }
 
 pub(crate) async fn due(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    let mut net = Net::up(directory, binary, 4).await?;
+    let mut net = Net::up(directory, binary, NEWEST_PROTOCOL).await?;
     let few = median(vec![
         net.due_seconds(3).await?,
         net.due_seconds(3).await?,

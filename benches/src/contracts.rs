@@ -306,7 +306,8 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
         "gas",
     );
     in_memory(report)?;
-    let mut net = Net::up(directory, binary, 4).await?;
+    let mut net = Net::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
     on_validators(&mut net, report).await?;
+    crate::contract_floods::run(&mut net, (1, 3), report).await?;
     Ok(net.devnet.down()?)
 }

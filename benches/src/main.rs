@@ -11,6 +11,7 @@ mod batches;
 mod business;
 mod child;
 mod consensus;
+mod contract_floods;
 mod contracts;
 mod disk;
 mod equity;

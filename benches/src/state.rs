@@ -113,8 +113,8 @@ fn size_of_directory(directory: &Path) -> Result<u64> {
 /// Fills a state with `leaves` keys, and measures updates of it.
 pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
     let disk = Disk(Buffered::write_back(LsmStore::create_anew(folder)?));
-    let mut upper = UpperPages::default();
-    let mut change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
+    let upper = UpperPages::default();
+    let change = |keys: &mut dyn Iterator<Item = Key>, value: u8| -> Result<usize> {
         let writes: Writes = keys.map(|key| (key, Some(vec![value; VALUE]))).collect();
         let pages = update(&Cached(&upper, &disk), &writes)?.pages;
         upper.note(&pages);

@@ -275,6 +275,7 @@ impl ClusterMetrics {
             .map(|p| (p.code, p.severity))
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
+            .chain([(wmall_client_light::BACKING_UNREACHABLE, Severity::Warning)])
             .filter(|_| of_chain.is_some());
         for (code, severity) in TABLE
             .iter()

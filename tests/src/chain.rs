@@ -55,6 +55,8 @@ impl<'a> ChainUsers<'a> {
             wmall_runtime::clock::now_ms() + 600_000,
         );
         let unsigned = Unsigned::new(&self.client.genesis().id(), key.account(), 0, until, body());
+        self.cluster
+            .observe(|observer| observer.watch_transaction(unsigned.id().into()));
         let bytes = Bytes(encode(&key.sign(unsigned)));
         self.runtime.block_on(async {
             self.client

@@ -29,6 +29,15 @@ pub fn built_release(commit: &str) -> Option<PathBuf> {
     crate::skip::unless(!directory.is_empty(), &errors).then(|| directory.trim().into())
 }
 
+/// Returns the directory of a release if `tests/older.sh` has built it, as the tier `test-all` does.
+pub fn cached_release(commit: &str) -> Option<PathBuf> {
+    let home = std::env::var_os("CARGO_HOME")
+        .map(PathBuf::from)
+        .or_else(|| Some(std::env::home_dir()?.join(".cargo")))?;
+    let directory = home.join("wmall/releases").join(commit);
+    directory.join("wmall").exists().then_some(directory)
+}
+
 /// Returns the path of a file in `tests/releases/`.
 pub fn release_file(name: &str) -> PathBuf {
     repository().join("tests/releases").join(name)

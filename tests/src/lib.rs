@@ -20,6 +20,7 @@ pub mod hostile;
 mod http;
 pub mod imports;
 pub mod netns;
+pub mod observer;
 mod parties;
 pub mod power;
 pub mod processes;
@@ -46,6 +47,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 pub use self::http::{http_ask, http_get};
+use self::observer::Observer;
 use self::wait::poll;
 pub use self::wait::wait_until;
 
@@ -136,6 +138,7 @@ pub fn section<'a>(config: &'a mut toml::Table, name: &str) -> &'a mut toml::Tab
 /// A devnet of child processes. It is torn down when the test ends, even on failure.
 pub struct Cluster {
     dir: TempDir,
+    observer: std::sync::Mutex<Option<Observer>>,
 }
 
 impl Cluster {
@@ -200,6 +203,7 @@ impl Cluster {
     pub fn up_by(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
         let cluster = Self {
             dir: tempfile::tempdir().unwrap(),
+            observer: Default::default(),
         };
         let mut command = Command::new(program);
         command
@@ -304,7 +308,19 @@ impl Cluster {
     /// Runs a command that must fail.
     pub fn fails(&self, args: &[&str]) -> Failed {
         let config = self.signer_config(args);
-        wmall_fails(&self.args(&config, args))
+        let failed = wmall_fails(&self.args(&config, args));
+
+        // The error names a transaction that may still execute.
+        if failed.stderr.contains("error[timeout]") {
+            for id in failed
+                .stderr
+                .split_whitespace()
+                .filter_map(|word| word.parse().ok())
+            {
+                self.observe(|observer| observer.watch_transaction(id));
+            }
+        }
+        failed
     }
 
     /// Runs a command in a pseudo-terminal and types `answer` at its prompt. Returns its exit code and
@@ -440,8 +456,31 @@ impl Cluster {
         }
     }
 
+    /// Calls `change` with the observer of the cluster's chain, which starts if it is not running.
+    pub fn observe(&self, change: impl FnOnce(&Observer)) {
+        let mut observer = self.observer.lock().unwrap();
+        change(observer.get_or_insert_with(|| Observer::start(Path::new(&self.config()))));
+    }
+
+    /// Ends the observer with its last checks, and returns the number of responses that it has verified. A test calls
+    /// this before it rewrites history on purpose.
+    pub fn finish_observing(&self) -> usize {
+        let observer = self.observer.lock().unwrap().take();
+        let findings = observer.map(Observer::finish).unwrap_or_default();
+        assert!(
+            findings.violations.is_empty(),
+            "the observer found {:#?}",
+            findings.violations
+        );
+        findings.verified
+    }
+
     /// Runs `wmall devnet VERB NODE`.
     pub fn devnet(&self, verb: &str, node: &str, options: &[&str]) {
+        if role_of(node) == "validator" {
+            self.observe(|_| {});
+        }
+
         let net = self.net();
         let args = [&["devnet", verb, node, "--dir", &net], options].concat();
         let output = wmall(&args);
@@ -623,8 +662,14 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        // A violation must not leave the processes running.
+        let observed = (!std::thread::panicking()).then(|| {
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| self.finish_observing()))
+        });
+        let violation = observed.and_then(Result::err);
+
         let net = self.net();
-        if std::thread::panicking() {
+        if std::thread::panicking() || violation.is_some() {
             // Print the logs now, because the directory is about to be deleted.
             eprintln!("{}", self.logs());
         }
@@ -634,6 +679,9 @@ impl Drop for Cluster {
                 "devnet down failed: {}",
                 String::from_utf8_lossy(&output.stderr)
             );
+        }
+        if let Some(violation) = violation {
+            std::panic::resume_unwind(violation);
         }
     }
 }

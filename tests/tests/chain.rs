@@ -10,6 +10,7 @@ mod equity;
 mod evm;
 pub(crate) mod explorer;
 mod full_disk;
+mod incidents;
 mod insights;
 mod load;
 mod mall;

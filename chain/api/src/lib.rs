@@ -36,3 +36,6 @@ pub use wmall_chain_base::{
     ReleaseView, SealError, SeatView, StatusView, Token, TokenRole, deserialize_key,
     deserialize_keys, parse_public_key,
 };
+// Internal and unstable.
+#[doc(hidden)]
+pub use wmall_chain_base::{SESSION_HEADER, verify_session};

@@ -135,6 +135,8 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     let asset = all.parameter::<Option<u32>>("asset", 0);
     let summary = "Returns a proof of an account's balance of one asset, or of its keys and nonces without an asset.";
     all.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
+    let summary = "Returns an account's encoded holding of one asset, or of all, as inherited from the predecessor chain.";
+    all.method::<Vec<Bytes>>("inheritedHoldings", &[id, &asset], &[OutOfBounds], summary);
     let key = all.parameter::<Hex>("key", id.1.clone());
     let summary = "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
     all.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);

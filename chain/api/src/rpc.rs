@@ -111,6 +111,13 @@ pub trait ChainApi {
         Err(unsupported((id, from)))
     }
 
+    /// Returns an account's encoded holding of `asset`, or of up to 10,000 assets, as inherited from the chain's
+    /// predecessor. The result has no proof.
+    #[method(name = "inheritedHoldings")]
+    async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
+        Err(unsupported((id, asset)))
+    }
+
     /// Returns a proof of an account's balance of `asset`, or of its keys and nonces if `asset` is omitted.
     #[method(name = "entryProof")]
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView>;

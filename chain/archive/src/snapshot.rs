@@ -179,6 +179,19 @@ impl SnapshotIndex {
         })
     }
 
+    /// Returns the numbers of the parts that can have one of these keys.
+    ///
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn parts_with(&self, keys: &std::ops::RangeInclusive<Key>) -> Vec<usize> {
+        let bits = part_bits(self.leaves());
+        let overlaps = |number: &usize| {
+            let range = self.range(*number, bits);
+            keys.contains(&range.first) || range.contains(keys.start())
+        };
+        (0..self.parts.len()).filter(overlaps).collect()
+    }
+
     /// Decodes part `number` and verifies its leaves against the index.
     pub fn read_part(&self, number: usize, bytes: &[u8]) -> Result<Vec<Leaf>, BadSnapshot> {
         let range = self.range(number, part_bits(self.leaves()));

@@ -14,6 +14,7 @@ mod genesis_directory;
 mod key_file;
 mod parameters;
 mod sealed_key;
+mod session;
 mod status;
 mod token;
 mod units;
@@ -32,6 +33,9 @@ pub use genesis_directory::{GenesisDirectory, GenesisError};
 pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};
 pub use parameters::{FeeView, ParametersView};
 pub use sealed_key::SealError;
+// Internal and unstable.
+#[doc(hidden)]
+pub use session::{SESSION_HEADER, prove_session, verify_session};
 pub use status::BacklogView;
 pub use status::{LinkView, ProgressView, ProtocolView, ReleaseView, SeatView, StatusView};
 pub use token::{Token, TokenRole};

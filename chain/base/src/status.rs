@@ -238,4 +238,7 @@ pub struct BacklogView {
     /// The problems of the EVM bridge and the stablecoin gateways.
     #[serde(default)]
     pub evm: Vec<String>,
+    /// The addresses of the gateways that hold money for the reserve, but may not pay it out.
+    #[serde(default)]
+    pub unreachable_backing: Vec<String>,
 }

@@ -6,12 +6,18 @@ use wmall_rbft::PublicKey;
 use crate::codec::decode;
 use crate::ids::{AccountId, AssetId, TransactionId};
 use crate::keys::{self, Key};
+use crate::table::Table;
 
 /// Maximum number of keys of an account.
 pub const MAX_KEYS: usize = 16;
 /// Number of nonce lanes per account. Each lane is an independent nonce sequence: its transactions execute in
 /// order, without waiting for other lanes.
 pub const MAX_LANES: usize = 16;
+
+/// The time from which each replaced key no longer counts for its account. Needs protocol 5.
+/// Internal and unstable.
+#[doc(hidden)]
+pub const RETIRED_KEYS: Table<(AccountId, PublicKey), u64> = Table::new(0, "retired-keys");
 
 /// An account: the keys authorized to sign for it, and its next nonces.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -8,6 +8,7 @@ use bincode::{Decode, Encode};
 use wmall_rbft::Time;
 
 use crate::ids::{AccountId, AssetId};
+use crate::module_account::intake;
 use crate::money;
 use crate::rules::Rule;
 use crate::state::Overlay;
@@ -68,8 +69,8 @@ impl Stream {
         self.from_ms = self.from_ms.max(now.0);
     }
 
-    pub(crate) fn is_idle(&self, account: &AccountId) -> bool {
-        self.idle.contains(&account.prefix())
+    pub(crate) fn is_idle(&self, state: &Overlay<'_>, account: &AccountId) -> bool {
+        self.idle.contains(&account.prefix()) || intake(state, account).is_some()
     }
 
     /// Returns a share as of the stream's index. `balance` has not changed since the share was stored.
@@ -119,7 +120,8 @@ pub(crate) fn before_move(
         return;
     };
     stream.advance(now);
-    let [from, to] = [from, to].map(|account| account.filter(|account| !stream.is_idle(account)));
+    let [from, to] =
+        [from, to].map(|account| account.filter(|account| !stream.is_idle(state, account)));
     for account in from.into_iter().chain(to) {
         state.put(&SHARES, &account.prefix(), &stream.share(state, account));
     }
@@ -130,20 +132,36 @@ pub(crate) fn before_move(
     state.put(&STREAM, &(), &stream);
 }
 
-/// Makes a module's account idle if `asset` earns income. What the account has accrued returns to the stream.
+/// Lists a module's account as idle if `asset` earns income.
 pub(crate) fn exclude(state: &mut Overlay<'_>, now: Time, account: &AccountId, asset: AssetId) {
-    let stream = state
+    let is_earning = state
         .get(&STREAM, &())
-        .filter(|stream| stream.asset == asset && !stream.is_idle(account));
-    let Some(mut stream) = stream else { return };
+        .is_some_and(|stream| stream.asset == asset);
+    if is_earning && let Some(mut stream) = stop_earning(state, now, account) {
+        stream.idle.push(account.prefix());
+        state.put(&STREAM, &(), &stream);
+    }
+}
+
+/// Returns what an account has accrued to the stream, and the stream if the account has earned.
+/// The caller must make the account idle.
+pub(crate) fn stop_earning(
+    state: &mut Overlay<'_>,
+    now: Time,
+    account: &AccountId,
+) -> Option<Stream> {
+    let mut stream = state
+        .get(&STREAM, &())
+        .filter(|stream| !stream.is_idle(state, account))?;
+    let balance = money::holding(state, account, stream.asset).balance;
+
     stream.advance(now);
     stream.pending = stream
         .pending
         .saturating_add(stream.share(state, account).take());
-    stream.earning = stream
-        .earning
-        .saturating_sub(money::holding(state, account, asset).balance);
-    stream.idle.push(account.prefix());
+    stream.earning = stream.earning.saturating_sub(balance);
+
     state.remove(SHARES.key(&account.prefix()));
     state.put(&STREAM, &(), &stream);
+    Some(stream)
 }

@@ -28,6 +28,8 @@ const LATEST_MS: u64 = 1 << 48;
 /// Scheduled actions by time and serial number.
 const SCHEDULE: Table<Position, Due> = Table::new(0, "schedule");
 const SYSTEM: Table<Position, Due> = Table::new(0, "system-schedule");
+/// The users' actions that wait for the end of a freeze, at their positions in [`SCHEDULE`].
+const POSTPONED: Table<Position, Due> = Table::new(0, "postponed");
 const LAST_SCHEDULED: Table<(), u64> = Table::new(0, "last-scheduled");
 /// The latest scheduled actions that failed, oldest first. Needs protocol 4.
 pub const FAILED_ACTIONS: Table<(), Vec<FailedAction>> = Table::new(0, "failed-actions");
@@ -54,6 +56,22 @@ impl FailedAction {
         all.drain(..all.len().saturating_sub(MAX_FAILED));
         state.put(&FAILED_ACTIONS, &(), &all);
     }
+}
+
+/// A user's scheduled action that has not run yet.
+/// Internal and unstable.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ScheduledAction {
+    /// When it is due.
+    pub at: Time,
+    /// The account that scheduled it.
+    pub sender: AccountId,
+    /// The transaction that scheduled it.
+    pub by: TransactionId,
+    /// The action, encoded by its module.
+    pub body: Body,
 }
 
 /// Whose scheduled action it is.
@@ -191,8 +209,12 @@ impl Cursor {
             .min_by_key(|(_, due)| due.at)
     }
 
-    /// Removes and returns the next action if it is due at `now`.
-    pub(crate) fn pop(&mut self, state: &mut Overlay<'_>, now: Time) -> Option<Due> {
+    /// Removes and returns the next action if it is due at `now`, with its position in the table.
+    pub(crate) fn pop(
+        &mut self,
+        state: &mut Overlay<'_>,
+        now: Time,
+    ) -> Option<(Option<Position>, Due)> {
         let (in_table, first) = self.peek(state).filter(|(_, first)| first.at <= now)?;
         if let Some(at) = in_table {
             state.remove(self.priority.table().key(&at));
@@ -200,7 +222,7 @@ impl Cursor {
         } else {
             remove_root(state);
         }
-        Some(first)
+        Some((in_table, first))
     }
 
     /// Moves back if the action that has just run scheduled an earlier one. Call this before its changes are kept.
@@ -224,6 +246,15 @@ pub(crate) fn insert(
     state: &mut Overlay<'_>,
     priority: Priority,
     place: Option<Position>,
+    due: Due,
+) -> Position {
+    insert_into(state, &priority.table(), place, due)
+}
+
+fn insert_into(
+    state: &mut Overlay<'_>,
+    table: &Table<Position, Due>,
+    place: Option<Position>,
     mut due: Due,
 ) -> Position {
     let place = place.unwrap_or_else(|| {
@@ -234,22 +265,59 @@ pub(crate) fn insert(
         state.put(&LAST_SCHEDULED, &(), &due.number);
         position(due.at.0, due.number)
     });
-    state.put(&priority.table(), &place, &due);
+    state.put(table, &place, &due);
     place
 }
 
-/// Removes an action of `module` from a table, and returns its payload.
+/// Removes an action of `module` from a table, also a postponed one, and returns its payload.
 pub(crate) fn cancel(
     state: &mut Overlay<'_>,
     priority: Priority,
     module: u16,
     at: Position,
 ) -> Option<Vec<u8>> {
-    let due = state
-        .get(&priority.table(), &at)
-        .filter(|due| due.body.module == module)?;
-    state.remove(priority.table().key(&at));
-    Some(due.body.payload)
+    let postponed = (priority == Priority::User).then_some(POSTPONED);
+    [priority.table()]
+        .into_iter()
+        .chain(postponed)
+        .find_map(|table| {
+            let due = state
+                .get(&table, &at)
+                .filter(|due| due.body.module == module)?;
+            state.remove(table.key(&at));
+            Some(due.body.payload)
+        })
+}
+
+/// Keeps a user's action until a freeze is lifted.
+pub(crate) fn postpone(state: &mut Overlay<'_>, place: Option<Position>, due: Due) {
+    insert_into(state, &POSTPONED, place, due);
+}
+
+/// Moves a page of postponed actions back into the schedule, and returns where the next page starts.
+/// Those that meet another freeze are postponed again.
+pub(crate) fn resume(state: &mut Overlay<'_>, from: u128) -> Option<u128> {
+    let page = state.scan(&POSTPONED, from..=u128::MAX, DUE_AT_ONCE);
+    for (at, due) in &page {
+        state.remove(POSTPONED.key(at));
+        state.put(&SCHEDULE, at, due);
+    }
+
+    let (last, _) = page.last().filter(|_| page.len() == DUE_AT_ONCE)?;
+    last.0.checked_add(1)
+}
+
+pub(crate) fn list(state: &Overlay<'_>, max: usize) -> Vec<ScheduledAction> {
+    let all = [POSTPONED, SCHEDULE]
+        .into_iter()
+        .flat_map(|table| state.scan(&table, 0..=u128::MAX, max));
+    all.map(|(_, due)| ScheduledAction {
+        at: due.at,
+        sender: due.sender,
+        by: due.by,
+        body: due.body,
+    })
+    .collect()
 }
 
 /// Adds an action to the heap.

@@ -20,6 +20,7 @@ use crate::due;
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::fees::FeeRule;
+use crate::freeze;
 use crate::genesis::council;
 use crate::history::Frontier;
 use crate::ids::{AccountId, TransactionId};
@@ -366,13 +367,13 @@ impl Execution<'_> {
     }
 }
 
-/// Whether the sender or the fee payer is suspended. A suspended seat can still send its free system transactions.
+/// Whether the sender or the fee payer is locked out by a freeze. A suspended seat can still send its free system transactions.
 fn is_suspended(state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
     Rule::Suspensions.is_active(rules.protocol)
         && [unsigned.sender]
             .iter()
             .chain(&unsigned.fee_payer)
-            .any(|id| protocol::is_suspended(state, id))
+            .any(|id| freeze::is_locked_out(state, id))
 }
 
 /// Returns why the next block would skip a transaction because of its signers, fee or permit, or `None` if it

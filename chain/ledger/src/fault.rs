@@ -41,9 +41,12 @@ pub enum Fault {
     /// The transaction needs more than its payer's allowance on a restricted chain.
     #[error("the account's allowance on this chain is too low for this transaction")]
     NoAllowance = 12,
-    /// The paying account belongs to a suspended member.
-    #[error("the account is frozen, because the council has suspended its member")]
+    /// The paying account belongs to a suspended member, or the asset is the points of such a member.
+    #[error("the account or the points are frozen, because the council has suspended their member")]
     Suspended = 13,
+    /// The recipient is an account of a module or a contract, which could never pay the amount out.
+    #[error("this account belongs to a module or a contract, and takes no plain payments")]
+    ModuleAccount = 14,
 }
 
 impl Fault {
@@ -75,7 +78,11 @@ impl Fault {
             ),
             Self::Suspended => (
                 "suspended",
-                "ask the council to resume the member, or to replace its key",
+                "ask the council to resume the member; after a new key, only undoing works until then",
+            ),
+            Self::ModuleAccount => (
+                "module_account",
+                "pay the person instead, or use the command for that purpose, such as `wmall contract call --pay`",
             ),
         }
     }
@@ -94,5 +101,6 @@ impl Fault {
         Self::BadProof,
         Self::NoAllowance,
         Self::Suspended,
+        Self::ModuleAccount,
     ];
 }

@@ -141,7 +141,7 @@ bincode::impl_borrow_decode!(Genesis);
 pub enum BadGenesis {
     /// The version is unknown, or does not match the fields that are set.
     #[error(
-        "genesis version {0} is invalid, or needs a newer release; expected 4 to 6, or for protocol 1 the version 1, 2 \
+        "genesis version {0} is invalid, or needs a newer release; expected 4 to 7, or for protocol 1 the version 1, 2 \
          with a predecessor, or 3 with an archive"
     )]
     Version(u8),

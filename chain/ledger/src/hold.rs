@@ -13,6 +13,8 @@ use crate::table::{Position, Table};
 pub const HOLDS: Table<Position, Hold> = Table::new(0, "holds");
 pub(crate) const LAST_HOLD: Table<(), u64> = Table::new(0, "last-hold");
 
+pub(crate) const HOLDS_ACCOUNT: &str = "holds";
+
 /// What a hold reserves, and for whom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct HoldTerms {
@@ -42,5 +44,5 @@ pub struct Hold {
 
 /// Returns the account that has the units of all open holds.
 pub fn held() -> AccountId {
-    pot(0, "holds")
+    pot(0, HOLDS_ACCOUNT)
 }

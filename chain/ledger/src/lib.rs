@@ -40,6 +40,7 @@ mod events;
 mod execute;
 mod fault;
 mod fees;
+mod freeze;
 mod genesis;
 mod history;
 mod hold;
@@ -48,6 +49,7 @@ pub mod json;
 mod keys;
 mod launch;
 mod light;
+mod module_account;
 mod money;
 mod ordered;
 mod pages;
@@ -67,7 +69,7 @@ mod table;
 mod transaction;
 mod trie;
 
-pub use account::{Account, BadKeys, Holding, MAX_KEYS, MAX_LANES};
+pub use account::{Account, BadKeys, Holding, MAX_KEYS, MAX_LANES, RETIRED_KEYS};
 pub use accrual::{SHARES, STREAM, Share, Stream};
 pub use address::{BadAddress, parse_key, show_key};
 pub use allowance::{ALLOWANCE, Exemption, MAX_EXEMPTIONS, WORK_UNIT};
@@ -80,7 +82,7 @@ pub use citation::{Citation, Citing};
 pub use codec::{Malformed, decode, encode};
 pub use context::{BLOCK_WORK, Context, TRANSACTION_WORK};
 pub use dry_run::dry_run;
-pub use due::{DUE_AT_ONCE, FAILED_ACTIONS, FailedAction, Priority};
+pub use due::{DUE_AT_ONCE, FAILED_ACTIONS, FailedAction, Priority, ScheduledAction};
 pub use events::{HoldState, LedgerEvent};
 pub use execute::{
     Executed, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with, simulate,
@@ -88,6 +90,7 @@ pub use execute::{
 };
 pub use fault::Fault;
 pub use fees::FeeRule;
+pub use freeze::{FREEZES, Freeze, SUSPENDED};
 pub use genesis::{BadGenesis, Council, FirstAsset, FirstValidator, Genesis, Predecessor, council};
 pub use history::{
     Frontier, leaf, prove_consistency, prove_inclusion, verify_consistency, verify_inclusion,
@@ -99,6 +102,7 @@ pub use keys::{
 };
 pub use launch::{FirstUpgrade, Launch};
 pub use light::{CertifiedCheckpoint, FinalReceipt, LightClient, NotProven};
+pub use module_account::Intake;
 pub use money::{MoneyError, fee_pot, pot};
 pub use ordered::{OrderedTransaction, join_batch, read_batch, split_batch};
 pub use pages::{PageId, PagedState, Pages, Updated, is_inner, page_leaves, update};
@@ -106,8 +110,7 @@ pub use parameters::{BadParameters, MAX_BLOCK_BYTES, Parameters};
 pub use parts::{join_parts, join_ranges, part_bits, part_of, part_root, range_root};
 pub use proofs::{BLOCK_PROOF_WEIGHT, VerifyProofs};
 pub use protocol::{
-    ModuleParameter, NEWEST_PROTOCOL, PERMITS, PREDECESSORS, RESTRICTED, SUSPENDED,
-    has_extra_checkpoint,
+    ModuleParameter, NEWEST_PROTOCOL, PERMITS, PREDECESSORS, RESTRICTED, has_extra_checkpoint,
 };
 pub use range::KeyRange;
 pub use reader::{InEpoch, Reader};

@@ -1,18 +1,17 @@
 //! The protocol version and the modules' parameters. Both change only at the start of an epoch.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
 use crate::fees::FeeRule;
 use crate::ids::AccountId;
-use crate::keys::Key;
+
 use crate::parameters::Parameters;
 use crate::rules::Rule;
 use crate::state::{Overlay, StateError};
 use crate::table::Table;
 
 /// The newest protocol version that this release can execute.
-pub const NEWEST_PROTOCOL: u16 = 4;
+pub const NEWEST_PROTOCOL: u16 = 5;
 
 /// Returns whether a block has a checkpoint even between two multiples of `checkpoint_interval`. From protocol 4 on, an
 /// empty block has one, and so does a small block that follows a pause. A busy chain thus computes few more state roots.
@@ -35,16 +34,6 @@ pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
 pub(crate) const UPGRADED_FROM: Table<(), u16> = Table::new(0, "upgraded-from");
 /// The ids of the chains that this one succeeds, oldest first. Only successors of protocol 4 or later add to it.
 pub const PREDECESSORS: Table<(), Vec<[u8; 32]>> = Table::new(0, "predecessors");
-/// The accounts that can neither send nor pay. One entry has them all, so that a block reads it once.
-pub const SUSPENDED: Table<(), Vec<AccountId>> = Table::new(0, "suspended");
-
-pub(crate) fn is_suspended(state: &Overlay<'_>, account: &AccountId) -> bool {
-    static KEY: LazyLock<Key> = LazyLock::new(|| SUSPENDED.key(&()));
-    state
-        .read::<Vec<AccountId>>(&KEY)
-        .is_some_and(|all| all.contains(account))
-}
-
 pub(crate) type Values = BTreeMap<String, u64>;
 
 /// A number that a module declares, and that the genesis and the council can set.

@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use wmall_rbft::{Epoch, PublicKey, SetChange, Time};
 
 use crate::account::{Account, Holding};
-use crate::accrual::{SHARES, STREAM};
+use crate::accrual::STREAM;
 use crate::asset::Asset;
 use crate::due;
 use crate::execute::enter_epoch;
@@ -257,18 +257,24 @@ impl Reader<'_> {
     ///
     /// Returns [`StateError`] if an entry is unreadable or corrupt.
     pub fn accrued(&self, account: &AccountId, at: Time) -> Result<u64, StateError> {
-        let Some(mut stream) = self
-            .get(&STREAM, &())?
-            .filter(|stream| !stream.is_idle(account))
-        else {
-            return Ok(0);
-        };
-        stream.advance(at);
-        let balance = self
-            .holding(account, stream.asset)?
-            .map_or(0, |held| held.balance);
-        Ok(stream
-            .settled(self.get(&SHARES, &account.prefix())?, balance)
-            .take())
+        self.with(|state| {
+            let earning = state
+                .get(&STREAM, &())
+                .filter(|stream| !stream.is_idle(state, account));
+            earning.map_or(0, |mut stream| {
+                stream.advance(at);
+                stream.share(state, account).take()
+            })
+        })
+    }
+
+    /// Returns up to `max` of users' scheduled actions that a freeze has postponed, and as many others.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
+    #[doc(hidden)]
+    pub fn scheduled(&self, max: usize) -> Result<Vec<due::ScheduledAction>, StateError> {
+        self.with(|state| due::list(state, max))
     }
 }

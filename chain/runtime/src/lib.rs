@@ -25,6 +25,7 @@ pub use framework::audience::{Audience, Viewer};
 pub use framework::description::{Description, Message, Part, Style, show_amount, show_trimmed};
 pub use framework::error::{Code, ResultCode};
 pub use framework::module::{QueryError, Sections};
+pub use framework::positions::{ClosingAction, OpenPosition, OpenPositions};
 pub use framework::registry::{
     Modules, add_proof, audience_of_query, check_invariants, late_disputes, launch, query,
 };

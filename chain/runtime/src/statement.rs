@@ -139,14 +139,20 @@ impl Statement {
                 }
                 None => {
                     self.credit_due_transfers(time)?;
-                    // Another account may have scheduled a shared action, and its transaction is not visible to this one.
-                    let by = receipt
-                        .scheduled_by()
-                        .filter(|_| !crate::framework::access::is_shared(&receipt))
-                        .unwrap_or(receipt.id);
+                    let by = receipt.scheduled_by().unwrap_or(receipt.id);
+                    let first = self.changes.len();
                     receipt
                         .ledger_events()
                         .try_for_each(|event| self.add_event((by, time), event))?;
+
+                    // The hash chain names the transaction that scheduled a shared action, but another account may have
+                    // sent that transaction, and this one cannot look it up.
+                    if crate::framework::access::is_shared(&receipt) {
+                        self.changes
+                            .iter_mut()
+                            .skip(first)
+                            .for_each(|change| change.by = receipt.id);
+                    }
                 }
             }
         }

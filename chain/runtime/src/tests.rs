@@ -237,10 +237,12 @@ impl Chain {
         assert_eq!(Some(sum), supply, "the supply is the sum of the balances");
     }
 
-    /// Continues the chain as a successor of protocol 4, with these validators.
+    /// Continues the chain as a successor of its own protocol, and at least of protocol 4, with these validators.
     fn succeed(&mut self, validators: std::ops::Range<u8>) {
+        let state = wmall_ledger::Reader(&self.state);
         let genesis = Genesis {
-            version: Genesis::version_for(4),
+            version: Genesis::version_for(state.protocol().unwrap().0.max(4)),
+            parameters: state.parameters().unwrap(),
             validators: validators.map(first_validator).collect(),
             assets: Vec::new(),
             predecessor: Some(wmall_ledger::Predecessor {

@@ -304,6 +304,7 @@ impl Engine {
         }
         if now >= self.expire_at {
             self.expire_at = now.plus(EXPIRE_EVERY_MS);
+            self.parts.mempool.retry_relayed();
             // Leave a margin, because a block's time may lag slightly behind the local clock.
             self.parts
                 .mempool

@@ -1,6 +1,6 @@
 //! Relays a follower's transactions to a validator, because only validators' batches are proposed.
 //!
-//! If that validator fails and loses a transaction, the client has to submit it again.
+//! That validator may fail and lose a transaction, so the mempool relays it again until it executes or is dropped.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -15,7 +15,7 @@ use crate::storage::ledger::Ledger;
 
 /// How long one search updates the index before it fails.
 const UPDATE_TIME: Duration = Duration::from_secs(3);
-/// Number of products that are read under one lock of the state.
+/// Number of products that are indexed in one step.
 const STEP: usize = 512;
 const SCHEMA: &str = "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE;
     PRAGMA cache_size = -16000;
@@ -123,9 +123,9 @@ impl ProductIndex {
         let mut database = known.map_or_else(|| Database::create(&self.path), Ok)?;
         database.changed.extend(changed.unwrap_or_default());
         let results = loop {
-            let products = database.next_products(Reader(&*ledger.state()))?;
+            let products = database.next_products(Reader(&ledger.view()))?;
             if products.is_empty() {
-                break Ok(search.run(Reader(&*ledger.state()), &database)?);
+                break Ok(search.run(Reader(&ledger.view()), &database)?);
             }
             database.put(&products).map_err(failed)?;
             if started.elapsed() > UPDATE_TIME {

@@ -1,6 +1,7 @@
 //! Keeps the mempool in step with executed blocks.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{AccountId, Receipt, Skipped, Transaction, TransactionId, Unsigned, would_skip};
@@ -8,6 +9,9 @@ use wmall_rbft::{PublicKey, Sequence, Time};
 
 use super::Mempool;
 use crate::storage::ledger::Lane;
+
+/// Time after which a relayed transaction is relayed again, if it is still pending.
+const RELAY_RETRY: Duration = Duration::from_secs(5);
 
 /// A transaction that a block skipped. It had no effect and did not use its nonce.
 #[derive(Debug)]
@@ -145,6 +149,27 @@ impl Mempool {
                 .remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);
             self.tracker().drop_pending(&unsigned.id(), why.into());
         }
+    }
+
+    /// Requeues the relayed transactions that no block has included in time, and drops those that cannot execute
+    /// any more.
+    pub(crate) fn retry_relayed(&self) {
+        let overdue = self.tracker().take_overdue(RELAY_RETRY);
+        if overdue.is_empty() {
+            return;
+        }
+
+        let senders = Vec::from_iter(
+            overdue
+                .iter()
+                .map(|transaction| transaction.unsigned.sender),
+        );
+        self.put_back(overdue);
+        self.reload_nonces();
+
+        let now = self.ledger.state().head().time;
+        self.recheck_accounts(senders.into_iter(), now);
+        self.wake();
     }
 
     /// Reads the nonce of every lane again, after a snapshot has replaced the state.

@@ -132,6 +132,12 @@ impl Mempool {
         for Transaction { unsigned, .. } in transactions {
             pool.hand_over(&(unsigned.sender, unsigned.lane), unsigned.nonce);
         }
+        drop(pool);
+
+        let mut tracker = self.tracker();
+        transactions
+            .iter()
+            .for_each(|transaction| tracker.record_relayed(transaction));
     }
 
     /// Adds a system transaction of this validator, without the checks of admission.

@@ -2,9 +2,10 @@
 //! block yet, those in recent blocks, and those that were recently dropped.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::time::{Duration, Instant};
 
 use wmall_chain_api::Stage;
-use wmall_ledger::{Receipt, Skipped, TransactionId, Unsigned};
+use wmall_ledger::{Receipt, Skipped, Transaction, TransactionId, Unsigned};
 use wmall_rbft::Time;
 
 use super::reservations::{Claim, Overdrawn, Reservations};
@@ -51,6 +52,8 @@ struct Waiting {
     claims: Vec<Claim>,
     /// Whether a snapshot has skipped blocks since admission. The transaction may be in one of them.
     has_missed_blocks: bool,
+    /// Set while another validator is trusted to propose the transaction.
+    relayed: Option<Box<(Instant, Transaction)>>,
 }
 
 /// The status of pending, recently executed and recently dropped transactions.
@@ -106,6 +109,7 @@ impl Tracker {
                 nonce,
                 claims,
                 has_missed_blocks: false,
+                relayed: None,
             },
         );
         self.ends.insert((valid_until_ms, id));
@@ -133,6 +137,23 @@ impl Tracker {
         self.claimants.remove(&(waiting.lane, waiting.nonce, *id));
         self.reservations.release(&waiting.claims);
         Some(waiting)
+    }
+
+    /// Keeps a pending transaction that was relayed, in case the validator loses it.
+    pub(crate) fn record_relayed(&mut self, transaction: &Transaction) {
+        if let Some(waiting) = self.own.get_mut(&transaction.unsigned.id()) {
+            waiting.relayed = Some(Box::new((Instant::now(), transaction.clone())));
+        }
+    }
+
+    /// Returns the transactions that are still pending `delay` after they were relayed.
+    pub(crate) fn take_overdue(&mut self, delay: Duration) -> Vec<Transaction> {
+        let overdue = self.own.values_mut().filter_map(|waiting| {
+            waiting
+                .relayed
+                .take_if(|relayed| relayed.0.elapsed() >= delay)
+        });
+        overdue.map(|relayed| relayed.1).collect()
     }
 
     /// Forgets a pending transaction without recording a reason.

@@ -1,7 +1,8 @@
 //! Tracks the peers with incoming connections, and limits how many may connect.
 //!
 //! Anyone can generate keys, so follower slots are shared out by source address. When all slots are taken,
-//! the address that holds the most loses one.
+//! the address that holds the most loses one. Validators and candidates need no slot, so that the limit cannot
+//! decide an election.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -40,7 +41,7 @@ impl Callers {
     pub(super) fn admit(
         &mut self,
         (Peer { key, process }, source): (Peer, IpAddr),
-        has_seat: impl Fn(&PublicKey) -> bool,
+        is_exempt: impl Fn(&PublicKey) -> bool,
     ) -> Result<Arc<Caller>, VarInt> {
         let connections = |caller: &Arc<Caller>| Arc::strong_count(caller) - 1;
         self.0.retain(|_, caller| connections(caller) > 0);
@@ -48,8 +49,8 @@ impl Callers {
             Some(known) if known.process != process => return Err(TWIN),
             Some(known) if connections(known) >= MAX_CONNECTIONS_PER_PEER => return Err(REFUSED),
             Some(known) => return Ok(known.clone()),
-            None if has_seat(&key) => {}
-            None => self.make_room(source, has_seat)?,
+            None if is_exempt(&key) => {}
+            None => self.make_room(source, is_exempt)?,
         }
         let (evicted, share) = (CancellationToken::new(), Share::new_for_peer());
         let caller = Arc::new(Caller {
@@ -67,9 +68,9 @@ impl Callers {
     fn make_room(
         &mut self,
         source: IpAddr,
-        has_seat: impl Fn(&PublicKey) -> bool,
+        is_exempt: impl Fn(&PublicKey) -> bool,
     ) -> Result<(), VarInt> {
-        let followers = self.0.iter().filter(|(key, _)| !has_seat(key));
+        let followers = self.0.iter().filter(|(key, _)| !is_exempt(key));
         let followers: Vec<(PublicKey, IpAddr)> =
             followers.map(|(key, known)| (*key, known.source)).collect();
         if followers.len() < MAX_FOLLOWERS {

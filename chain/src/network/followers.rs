@@ -82,6 +82,27 @@ impl Followers {
     }
 }
 
+/// Returns the keys of the nodes that stand for a seat or have one in the next epoch. The ledger limits their number.
+pub(super) fn contenders(handles: &NetworkHandles) -> Vec<PublicKey> {
+    let state = handles.ledger.view();
+    let state = Reader(&state);
+
+    // Read errors are ignored here: an unreadable state stops the executor.
+    let candidates = state
+        .get(&wmall_chain_runtime::gov::CANDIDATES, &())
+        .ok()
+        .flatten();
+    let next = state.seats().ok().and_then(|seats| seats.next);
+
+    let candidates = candidates
+        .into_iter()
+        .flatten()
+        .map(|candidate| candidate.key);
+    candidates
+        .chain(next.into_iter().flat_map(|next| next.keys))
+        .collect()
+}
+
 /// Whether a member of the association has registered the key. Otherwise the validators could keep out their rivals.
 fn is_of_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
     wmall_chain_runtime::gov::may_follow(Reader(&*handles.ledger.state()), key).unwrap_or(false)

@@ -12,6 +12,7 @@ use wmall_tasks::SpawnBoxed;
 use wmall_transport::source;
 
 use super::followers::Access;
+use super::followers::contenders;
 use super::hello::Peer;
 use super::inbox::PeerEvent;
 use super::link::FOLLOWER_QUEUE_BYTES;
@@ -50,7 +51,9 @@ impl Peers {
             return connection.close(NOT_ALLOWED, b"");
         }
         let from = source(connection.remote_address().ip());
-        let admitted = lock(&self.callers).admit((peer, from), |key| self.has_seat(key));
+        let contenders = contenders(&self.handles);
+        let is_exempt = |key: &PublicKey| self.has_seat(key) || contenders.contains(key);
+        let admitted = lock(&self.callers).admit((peer, from), is_exempt);
         let caller = match admitted {
             Ok(caller) => caller,
             Err(reason) => return connection.close(reason, b""),

@@ -42,6 +42,7 @@ use wmall_rbft::{Digest, PublicKey, To};
 use wmall_transport::progress;
 use wmall_transport::{Room, admit};
 
+use crate::mempool::Source;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use crate::workers::{Share, Workers};
@@ -85,8 +86,8 @@ impl Drop for PeerLink {
     }
 }
 
-/// Responds to a peer's request, on a worker thread. The flag is true if the peer is a follower.
-pub(crate) type Responder = Arc<dyn Fn(Request, bool) -> Response + Send + Sync>;
+/// Responds to a peer's request, on a worker thread. The source is the mempool quota of its transactions.
+pub(crate) type Responder = Arc<dyn Fn(Request, &Source) -> Response + Send + Sync>;
 
 /// Handles to the other components that the network needs.
 #[derive(Clone)]

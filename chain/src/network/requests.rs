@@ -1,5 +1,6 @@
 //! Reads the requests of peers, schedules them on worker threads, and paces the responses.
 
+use crate::mempool::Source;
 use std::net::IpAddr;
 
 use quinn::{RecvStream, SendStream};
@@ -9,6 +10,7 @@ use wmall_ledger::encode;
 use wmall_rbft::PublicKey;
 
 use super::followers::Access;
+use super::followers::contenders;
 use super::wire::{Class, PROGRESS_BYTES, Request, read_request, write_frame};
 use super::{Peers, REQUEST_TIMEOUT};
 
@@ -34,7 +36,7 @@ impl Peers {
             }
             // Votes and batches have priority over blocks and snapshots.
             let _ = send.set_priority(RESPONSE_PRIORITY);
-            self.make_response(request, (!self.is_member(from)).then_some(address))
+            self.make_response(request, from, (!self.is_member(from)).then_some(address))
                 .await
         };
         let Ok(Some(bytes)) = tokio::time::timeout(REQUEST_TIMEOUT, making).await else {
@@ -53,14 +55,26 @@ impl Peers {
 
     /// Builds and encodes the response to a request. `follower` is the peer's source address if it is a
     /// follower.
-    async fn make_response(&self, request: Request, follower: Option<IpAddr>) -> Option<Vec<u8>> {
+    async fn make_response(
+        &self,
+        request: Request,
+        from: &PublicKey,
+        follower: Option<IpAddr>,
+    ) -> Option<Vec<u8>> {
         let has_transactions = matches!(request, Request::Submit(_));
         let is_long = matches!(request, Request::Blocks { .. } | Request::File { .. });
+        // Followers share one mempool quota. A candidate has its own, so that they cannot keep it from a roll call.
+        let source = Source(follower.filter(|_| has_transactions).map(|_| {
+            match contenders(&self.handles).contains(from) {
+                true => Hex(*from).to_string().into(),
+                false => "validators without a seat".into(),
+            }
+        }));
         let respond = self.handles.respond.clone();
         #[cfg(any(test, feature = "testing"))]
         let directory = self.handles.ledger.directory.clone();
         let make = move || {
-            let response = respond(request, follower.is_some());
+            let response = respond(request, &source);
             #[cfg(any(test, feature = "testing"))]
             let response = super::lying::corrupt_response(&directory, response);
             encode(&response)

@@ -13,6 +13,7 @@ use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::{BlockReader, PrunedBlocks};
+use crate::storage::snapshots::Inherited;
 use crate::sync::{Server, SyncStatus, Syncer};
 use crate::workers::Workers;
 
@@ -30,6 +31,8 @@ pub(crate) struct Parts {
     pub(crate) sync: Arc<SyncStatus>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) workers: Arc<Workers>,
+    /// Set if the chain is a successor.
+    pub(crate) inherited: Option<Arc<Inherited>>,
 }
 
 impl Parts {
@@ -50,7 +53,7 @@ impl Parts {
         };
         NetworkHandles {
             rules: self.rules.clone(),
-            respond: Arc::new(move |request, is_follower| server.respond(request, is_follower)),
+            respond: Arc::new(move |request, source| server.respond(request, source)),
             batches: self.batches.clone(),
             ledger: self.ledger.clone(),
             workers: self.workers.clone(),
@@ -87,6 +90,7 @@ impl Parts {
     pub(crate) fn rpc(&self, peers: Arc<Peers>, reader: BlockReader) -> RpcHandles {
         RpcHandles {
             mempool: self.mempool.clone(),
+            inherited: self.inherited.clone(),
             index: self.index.clone(),
             peers,
             reader,

@@ -29,6 +29,7 @@ use crate::storage::block_log::{BlockLog, log_error};
 use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{Inherited, Snapshots};
+use crate::storage::state::Head;
 use crate::storage::state::LedgerState;
 use crate::storage::vote_log::{self, Held, VoteLog};
 
@@ -190,6 +191,7 @@ pub(crate) fn open(
         sync,
         clock,
         workers,
+        inherited: inherited.map(Arc::new),
     };
     Ok(Opened {
         parts: Arc::new(parts),
@@ -250,6 +252,21 @@ fn open_votes(
     Ok((open()?.0, true))
 }
 
+/// Whether a state's last block is one of this data directory. A state that was copied from another validator may
+/// be ahead of the block log, or belong to another chain.
+fn is_local(head: &Head, snapshots: &Snapshots, blocks: &BlockLog) -> bool {
+    let is_restored = snapshots
+        .at(head.sequence)
+        .is_some_and(|snapshot| snapshot.checkpoint.checkpoint.block == head.hash);
+    let is_logged = || {
+        blocks.reaches(head.sequence).unwrap_or(false)
+            && blocks
+                .is_hash_of(head.sequence, &head.hash)
+                .unwrap_or(false)
+    };
+    is_restored || is_logged()
+}
+
 /// Opens the state database, or rebuilds it from the newest usable snapshot or from the genesis.
 ///
 /// A state that is ahead of the vote log is kept only if it is at a certified checkpoint, from which
@@ -277,6 +294,9 @@ fn open_state(
                     name: "the_state_is_older_than_the_blocks_here_it_is_built_anew_from_a_snapshot",
                     "the state database is older than the block log; rebuilding it from a snapshot"
                 );
+            }
+            Ok(state) if !is_local(state.head(), snapshots, blocks) => {
+                tracing::warn!("the state database does not match the block log; rebuilding it")
             }
             Ok(state) if state.head().sequence <= durable.low() || state.is_certified() => {
                 return Ok(state);

@@ -16,23 +16,27 @@ const MAX_AUDITED_BYTES: usize = 1 << 30;
 const ENTRY_BYTES: usize = 96;
 
 pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
-    let state = ledger.state();
-    let block_ms = state.head().time.0;
+    let state = ledger.view();
+    let block_ms = state.head.time.0;
     let now_ms = block_ms.max(wmall_runtime::clock::now_ms());
-    let mut failed = Reader(&*state)
+    let mut failed = Reader(&state)
         .get(&FAILED_ACTIONS, &())?
         .unwrap_or_default();
     failed.retain(|action| now_ms < action.time.0 + DAY_MS);
     let mut view = BacklogView::default();
-    view.lag_ms = Reader(&*state)
+    view.lag_ms = Reader(&state)
         .wake_at()?
         .map_or(0, |due| block_ms.saturating_sub(due.0));
     view.failed = failed
         .iter()
         .map(|action| format!("block {}: {}", action.height, explain(action.code)))
         .collect();
-    view.late_disputes = late_disputes(&*state, now_ms)? as u64;
-    view.evm = wmall_chain_runtime::evm::problems(Reader(&*state), now_ms)?;
+    view.late_disputes = late_disputes(&state, now_ms)? as u64;
+    view.evm = wmall_chain_runtime::evm::problems(Reader(&state), now_ms)?;
+    view.unreachable_backing = wmall_chain_runtime::reserve::unreachable_money(Reader(&state))?
+        .iter()
+        .map(|gateway| gateway.account.address())
+        .collect();
     Ok(view)
 }
 

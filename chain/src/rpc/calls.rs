@@ -16,7 +16,8 @@ use wmall_chain_api::{
 };
 use wmall_chain_runtime::{Modules, QueryError, mall};
 use wmall_ledger::{
-    AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key,
+    AccountId, AssetId, Reader, Runtime, Transaction, TransactionId, account_key, encode,
+    holding_key,
 };
 use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
@@ -39,6 +40,11 @@ fn check_operator(asked: &Extensions) -> RpcResult<()> {
         )
     };
     asked.get::<Operator>().map(drop).ok_or_else(denied)
+}
+
+fn calls_contract(transaction: &Bytes) -> bool {
+    wmall_ledger::decode(&transaction.0)
+        .is_ok_and(|Transaction { unsigned, .. }| Modules.declared_work(&unsigned.body) > 0)
 }
 
 impl Api {
@@ -205,8 +211,10 @@ impl ChainApiServer for Api {
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
-        self.run_blocking(move |this| this.estimate_of(&transaction.0))
-            .await
+        self.run_query(calls_contract(&transaction), move |this| {
+            this.estimate_of(&transaction.0)
+        })
+        .await
     }
 
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
@@ -214,8 +222,10 @@ impl ChainApiServer for Api {
     }
 
     async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
-        self.run_blocking(move |this| this.simulation_of(&transaction.0))
-            .await
+        self.run_query(calls_contract(&transaction), move |this| {
+            this.simulation_of(&transaction.0)
+        })
+        .await
     }
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
@@ -288,6 +298,33 @@ impl ChainApiServer for Api {
         self.run_blocking(move |this| this.proof_by(prove)).await
     }
 
+    async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
+        let Some(inherited) = self.node.inherited.clone() else {
+            return Ok(Vec::new());
+        };
+
+        let read = move |_| {
+            inherited
+                .holdings(
+                    &AccountId(id.0),
+                    asset.map(AssetId),
+                    MAX_PROVEN_HOLDINGS + 1,
+                )
+                .map_err(unreadable)
+        };
+        let holdings = self.run_blocking(read).await?;
+        if holdings.len() > MAX_PROVEN_HOLDINGS {
+            return Err(error(
+                ApiCode::OutOfBounds,
+                format!(
+                    "the account has inherited more than {MAX_PROVEN_HOLDINGS} assets; name one"
+                ),
+            ));
+        }
+
+        Ok(holdings.into_iter().map(Bytes).collect())
+    }
+
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
         let id = AccountId(id.0);
         let key = asset.map_or_else(
@@ -330,8 +367,8 @@ impl ChainApiServer for Api {
             };
             return self.run_blocking(find).await;
         }
-        self.run_blocking(move |this| {
-            wmall_chain_runtime::query(&module, query, &*this.node.ledger.state()).map_err(|why| {
+        self.run_query(module == "contracts", move |this| {
+            wmall_chain_runtime::query(&module, query, &this.node.ledger.view()).map_err(|why| {
                 match why {
                     QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),
                     QueryError::State(why) => unreadable(why),

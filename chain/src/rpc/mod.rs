@@ -47,6 +47,7 @@ use crate::network::Peers;
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
+use crate::storage::snapshots::Inherited;
 use crate::storage::state::LedgerState;
 use crate::sync::SyncStatus;
 use crate::workers::{Share, Workers};
@@ -78,6 +79,7 @@ pub(crate) struct RpcHandles {
     pub(crate) sync: Arc<SyncStatus>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) workers: Arc<Workers>,
+    pub(crate) inherited: Option<Arc<Inherited>>,
 }
 
 /// The implementation of the RPC API. Each connection has its own clone.
@@ -321,14 +323,14 @@ impl Api {
         let checked = Transaction::check(transaction, &self.node.ledger.chain, &AnySignature);
         let transaction = checked.map_err(rejected)?;
         self.check_state().map_err(unreadable)?;
-        let state = self.node.ledger.state();
+        let state = self.node.ledger.view();
         // On a quiet chain the last block is old, and the next one gets the current time.
         let time = state
-            .head()
+            .head
             .time
             .plus(1)
             .max(wmall_rbft::Time(wmall_runtime::clock::now_ms()));
-        let place = (state.head().sequence.next(), time);
+        let place = (state.head.sequence.next(), time);
         let run = |state: &dyn wmall_ledger::State| {
             let mut simulated = simulate(&Modules, state, &transaction, place)?;
             let unknown =
@@ -415,8 +417,24 @@ impl Api {
         &self,
         work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
     ) -> RpcResult<T> {
+        self.run_query(false, work).await
+    }
+
+    /// Like [`Self::run_blocking`]. Work that runs a contract has threads of its own, so that it delays no other call.
+    async fn run_query<T: Send + 'static>(
+        &self,
+        runs_contract: bool,
+        work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
+    ) -> RpcResult<T> {
+        let workers = &self.node.workers;
+        let pool = if runs_contract {
+            &workers.contracts
+        } else {
+            &workers.users
+        };
+
         let this = self.clone();
-        let done = self.node.workers.users.run(move || work(this)).await;
+        let done = pool.run(move || work(this)).await;
         done.map_err(|e| error(ApiCode::Unavailable, e.to_string()))?
     }
 

@@ -6,6 +6,7 @@ use jsonrpsee::core::{RpcResult, SubscriptionResult, async_trait};
 use jsonrpsee::types::ErrorObjectOwned;
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::Value;
+use wmall_chain_api::verify_session;
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer,
     DecodedView, EntryView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView,
@@ -13,9 +14,11 @@ use wmall_chain_api::{
     SimulationView, Stage, StatusView, Subject, Submitted, TokenRole, TransactionView,
     ValidatorsView,
 };
+use wmall_chain_runtime::credentials;
 use wmall_chain_runtime::members::{MEMBERS, Offices, offices};
 use wmall_chain_runtime::wmall::HANDED_OVER;
 use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
+use wmall_ledger::Account;
 use wmall_ledger::{
     AccountId, AssetId, LedgerEvent, Reader, Receipt, Transaction, TransactionId, council, decode,
     encode,
@@ -28,6 +31,8 @@ use crate::index::transactions;
 pub(super) struct Restricted {
     api: Api,
     viewer: Viewer,
+    /// Whether the caller has a visitor's token, which may send only what a session of a credential sends.
+    is_visitor: bool,
 }
 
 fn denied() -> ErrorObjectOwned {
@@ -50,18 +55,45 @@ pub(super) async fn on_behalf(caller: &Extensions, account: &str) -> RpcResult<j
     } else {
         TokenRole::Staff(account.parse().map_err(rejected)?)
     };
-    Ok(Restricted::new(api, role).await?.into_rpc().into())
+    Ok(Restricted::new(api, role, None).await?.into_rpc().into())
+}
+
+/// Returns the account that a session's proof opens. A key that its account has replaced opens nothing.
+fn session_account(api: &Api, proof: &str) -> RpcResult<Option<AccountId>> {
+    let Some(key) = verify_session(proof, api.node.ledger.chain.0.into()) else {
+        return Ok(None);
+    };
+
+    let fresh = Account::new(key);
+    let stored = Reader(&*api.node.ledger.state())
+        .account(fresh.id())
+        .map_err(unreadable)?;
+    let is_holder = stored.is_none_or(|account| account.allows([&key].into_iter()));
+    Ok(is_holder.then_some(*fresh.id()))
 }
 
 impl Restricted {
     /// Looks up the offices of the token's account. They hold for one request, or for the life of a WebSocket.
-    pub(super) async fn new(api: Api, role: TokenRole) -> RpcResult<Self> {
+    /// A visitor that proves a session's key sees that session's account.
+    pub(super) async fn new(api: Api, role: TokenRole, session: Option<&str>) -> RpcResult<Self> {
         let (TokenRole::Holder(account) | TokenRole::Staff(account)) = role else {
+            let accounts = match session.map(str::to_owned) {
+                Some(proof) => Vec::from_iter(
+                    api.run_blocking(move |api| session_account(&api, &proof))
+                        .await?,
+                ),
+                None => Vec::new(),
+            };
             return Ok(Self {
                 api,
-                viewer: Viewer::default(),
+                viewer: Viewer {
+                    accounts,
+                    ..Viewer::default()
+                },
+                is_visitor: true,
             });
         };
+
         let read = move |api: Api| {
             offices(Reader(&*api.node.ledger.state()), &account).map_err(unreadable)
         };
@@ -77,6 +109,7 @@ impl Restricted {
                 governs,
                 is_auditor: false,
             },
+            is_visitor: false,
         })
     }
 
@@ -111,6 +144,15 @@ impl Restricted {
             require(may().map_err(unreadable)?)
         };
         self.api.run_blocking(check).await
+    }
+
+    /// Requires an enrolment, payment or vote of the caller's session.
+    fn check_session_action(&self, transaction: &Bytes) -> RpcResult<()> {
+        let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
+        require(
+            self.viewer.accounts.contains(&unsigned.sender)
+                && credentials::is_of_session(&unsigned.body),
+        )
     }
 
     fn check_subject(&self, of: &Subject) -> RpcResult<()> {
@@ -214,6 +256,12 @@ impl ChainApiServer for Restricted {
         transactions: Vec<Bytes>,
     ) -> RpcResult<Vec<Submitted>> {
         require(!self.viewer.accounts.is_empty())?;
+        if self.is_visitor {
+            transactions
+                .iter()
+                .try_for_each(|transaction| self.check_session_action(transaction))?;
+        }
+
         self.api.submit(asked, transactions).await
     }
 
@@ -284,6 +332,11 @@ impl ChainApiServer for Restricted {
         self.check_account(id)?;
         require(from.is_none_or(|from| AccountId(from.0).prefix() == AccountId(id.0).prefix()))?;
         self.api.account_page(id, from).await
+    }
+
+    async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
+        self.check_account(id)?;
+        self.api.inherited_holdings(id, asset).await
     }
 
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {

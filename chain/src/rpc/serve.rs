@@ -3,8 +3,10 @@
 //! Limits: [`CONNECTIONS`] connections, [`HANDSHAKE`] for TLS, 30 s for the first request (set by `jsonrpsee`),
 //! [`HTTP`] for a connection that is not a WebSocket, and those in `dispatch.rs`, `pace.rs` and `unread.rs`.
 
+use hyper::header::HeaderName;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use wmall_chain_api::SESSION_HEADER;
 
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
@@ -225,7 +227,14 @@ impl Connection {
         let mut response = if page.is_some() && request.method() == Method::OPTIONS {
             no_content()
         } else {
-            match self.caller(origin, text(header::AUTHORIZATION)).await {
+            match self
+                .caller(
+                    origin,
+                    text(header::AUTHORIZATION),
+                    text(HeaderName::from_static(SESSION_HEADER)),
+                )
+                .await
+            {
                 Ok(caller) if is_upgrade_request(&request) => {
                     return Ok(self.upgrade(request, caller));
                 }
@@ -241,7 +250,7 @@ impl Connection {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, page);
             headers.insert(
                 header::ACCESS_CONTROL_ALLOW_HEADERS,
-                HeaderValue::from_static("authorization, content-type"),
+                HeaderValue::from_static("authorization, content-type, wmall-session"),
             );
         }
         if self.opened.elapsed() > HTTP / 2 {
@@ -255,6 +264,7 @@ impl Connection {
         &self,
         origin: Origin,
         authorization: Option<&str>,
+        session: Option<&str>,
     ) -> Result<Extensions, (StatusCode, &'static str)> {
         if origin == Origin::Foreign {
             return Err((
@@ -294,7 +304,7 @@ impl Connection {
                     )
                 };
                 caller.insert(Methods::from(
-                    Restricted::new(api, role)
+                    Restricted::new(api, role, session)
                         .await
                         .map_err(unreadable)?
                         .into_rpc(),

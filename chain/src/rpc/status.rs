@@ -105,14 +105,14 @@ impl Api {
 
     /// Returns the underbacked assets of the basket, and the first merchants with an overdue shortfall.
     fn defaults(&self, now_ms: u64) -> (Vec<u32>, Vec<String>) {
-        let state = self.node.ledger.state();
-        let basket = reserve::basket(Reader(&*state), now_ms)
+        let state = self.node.ledger.view();
+        let basket = reserve::basket(Reader(&state), now_ms)
             .into_iter()
             .flatten();
         let underbacked = basket
             .filter(|held| held.value < held.listing.minted)
             .map(|held| held.listing.asset.0);
-        let overdue = settlement::overdue(Reader(&*state), now_ms)
+        let overdue = settlement::overdue(Reader(&state), now_ms)
             .into_iter()
             .flatten()
             .take(10);

@@ -1,7 +1,8 @@
 //! The validator's copy of the chain: the state, the block log and the snapshots.
 //!
 //! Only the executor and start-up change the state. Every other part reads it, and waits for progress with
-//! [`Ledger::subscribe`]. Do not wait for another lock while holding the state's.
+//! [`Ledger::subscribe`]. Do not wait for another lock while holding the state's, and use [`Ledger::view`] for
+//! a read that may take long.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +17,7 @@ use super::block_log::BlockLog;
 use super::key_records::KeyRecords;
 use super::snapshots::Snapshots;
 use super::state::LedgerState;
+use super::view::StateView;
 
 /// The file that records a fork. It contains the description, and survives restarts.
 const FORK_FILE: &str = "fork";
@@ -90,6 +92,11 @@ impl Ledger {
 
     pub(crate) fn state(&self) -> RwLockReadGuard<'_, LedgerState> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the state after the last executed block, for a read that may take long.
+    pub(crate) fn view(&self) -> StateView {
+        self.state().view()
     }
 
     pub(crate) fn state_mut(&self) -> RwLockWriteGuard<'_, LedgerState> {

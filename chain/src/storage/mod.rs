@@ -10,4 +10,5 @@ pub(crate) mod reader;
 pub(crate) mod snapshots;
 pub(crate) mod state;
 pub(crate) mod upper_pages;
+pub(crate) mod view;
 pub(crate) mod vote_log;

@@ -4,9 +4,9 @@
 //! for each checkpoint that is not stable yet. The database therefore holds only final state, and can be
 //! rebuilt from the blocks.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bincode::{Decode, Encode};
 use wmall_archive::Leaf;
@@ -21,6 +21,7 @@ use wmall_ledger::{
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
 
 use super::upper_pages::UpperPages;
+use super::view::{Generation, PageSet, StateView};
 use crate::error::RunError;
 
 /// Keys of the state database: trie pages (`PAGES`), the last block applied to them (`HEAD`), the last stable
@@ -48,17 +49,18 @@ pub(crate) struct Head {
 struct Layer {
     head: Head,
     checkpoint: Checkpoint,
-    pages: BTreeMap<PageId, Option<Vec<u8>>>,
+    pages: Arc<PageSet>,
 }
 
 /// The state after the last executed block.
 pub(crate) struct LedgerState {
-    store: Box<dyn Freeze>,
-    upper: UpperPages,
+    store: Arc<dyn Freeze>,
+    upper: Arc<UpperPages>,
+    generation: Arc<Generation>,
     /// One layer for each checkpoint that is not stable yet, oldest first.
     layers: VecDeque<Layer>,
     /// Writes since the newest checkpoint.
-    recent: Writes,
+    recent: Arc<Writes>,
     head: Head,
     stable: Option<CertifiedCheckpoint>,
     /// Previous stable checkpoints, for peers that learn of a checkpoint and request it shortly afterwards.
@@ -75,7 +77,7 @@ fn page_key(id: &PageId) -> Vec<u8> {
     [&[PAGES][..], &encode(id)].concat()
 }
 
-fn to_changes(pages: BTreeMap<PageId, Option<Vec<u8>>>) -> Changes {
+fn to_changes(pages: PageSet) -> Changes {
     pages
         .into_iter()
         .map(|(id, page)| (page_key(&id), page))
@@ -92,7 +94,7 @@ fn set_head(changes: &mut Changes, head: &Head) {
 }
 
 /// The pages in the state database, without the in-memory layers: the state of the stable checkpoint.
-struct StablePages<'a>(&'a dyn Store);
+pub(super) struct StablePages<'a>(pub(super) &'a dyn Store);
 
 /// A point-in-time copy of the stable state, which can be read while the chain keeps running.
 pub(crate) struct FrozenState {
@@ -191,10 +193,11 @@ impl LedgerState {
     fn new(store: Box<dyn Freeze>, head: Head, stable: Option<CertifiedCheckpoint>) -> Self {
         let (layers, former) = (VecDeque::new(), VecDeque::new());
         Self {
-            store,
-            upper: UpperPages::default(),
+            store: store.into(),
+            upper: Arc::default(),
+            generation: Arc::default(),
             layers,
-            recent: Writes::new(),
+            recent: Arc::default(),
             head,
             stable,
             former,
@@ -234,15 +237,34 @@ impl LedgerState {
         &self,
         read: impl FnOnce(&dyn State) -> Result<T, StateError>,
     ) -> Result<T, StateError> {
+        match self.next_epoch() {
+            Some(epoch) => read(&InEpoch::new(self, epoch)?),
+            None => read(self),
+        }
+    }
+
+    /// Returns the next epoch, if the last block has ended the current one.
+    fn next_epoch(&self) -> Option<Epoch> {
         let newest = self.layers.back().map(|layer| &layer.checkpoint);
         let newest = newest.or(self.stable.as_ref().map(|stable| &stable.checkpoint));
-        let end = newest
-            .and_then(|checkpoint| checkpoint.next.as_ref())
-            .map(|(end, _)| *end);
-        if end == Some(self.head.sequence) {
-            read(&InEpoch::new(self, Epoch(self.head.epoch.0 + 1))?)
-        } else {
-            read(self)
+        let (end, _) = newest?.next.as_ref()?;
+        (*end == self.head.sequence).then(|| Epoch(self.head.epoch.0 + 1))
+    }
+
+    /// Returns a view of this state, which later blocks do not change.
+    pub(crate) fn view(&self) -> StateView {
+        StateView {
+            head: self.head.clone(),
+            next_epoch: self.next_epoch(),
+            recent: self.recent.clone(),
+            layers: self
+                .layers
+                .iter()
+                .map(|layer| layer.pages.clone())
+                .collect(),
+            store: self.store.clone(),
+            upper: self.upper.clone(),
+            generation: self.generation.clone(),
         }
     }
 
@@ -321,11 +343,12 @@ impl LedgerState {
         changes.insert(STABLE.to_vec(), Some(encode(certified)));
         new.0.apply_owned(changes).map_err(unreadable)?;
         drop(new);
+        self.generation.advance(|| None);
         self.store.swap_in().map_err(unreadable)?;
-        self.upper = UpperPages::default();
+        self.upper = Arc::default();
         self.changed_products = Mutex::default();
         (self.head, self.stable) = (head, Some(certified.clone()));
-        (self.recent, self.layers, self.former) = (Writes::new(), VecDeque::new(), VecDeque::new());
+        (self.recent, self.layers, self.former) = Default::default();
         Ok(())
     }
 
@@ -402,18 +425,18 @@ impl LedgerState {
                     .filter_map(|key| Some(PRODUCTS.position_of(key)?.0 as u32)),
             );
         }
-        self.recent.extend(writes);
+        Arc::make_mut(&mut self.recent).extend(writes);
         if !boundary {
             return Ok(hash);
         }
         let updated = update(self, &self.recent)?;
         let checkpoint = Checkpoint::behind(header, self, (updated.root, updated.leaves))?;
         let digest = checkpoint.digest();
-        self.recent.clear();
+        self.recent = Arc::default();
         self.layers.push_back(Layer {
             head: self.head.clone(),
             checkpoint,
-            pages: updated.pages,
+            pages: Arc::new(updated.pages),
         });
         Ok(digest)
     }
@@ -428,28 +451,14 @@ impl LedgerState {
         else {
             return Ok(());
         };
-        let mut changes = Changes::new();
-        let mut newest = None;
-        // The layers can be drained before the write, because the process exits if the write fails.
-        for Layer {
-            head,
-            checkpoint,
-            pages,
-        } in self.layers.drain(..=last)
-        {
-            self.upper.note(&pages);
-            changes.append(&mut to_changes(pages));
-            newest = Some((head, checkpoint));
-        }
-        let Some((head, checkpoint)) = newest else {
-            return Ok(());
-        };
+        let checkpoint = self.layers[last].checkpoint.clone();
+        let mut changes = self.take_layers(last + 1);
+
         let certified = CertifiedCheckpoint {
             checkpoint,
             certificate: certificate.clone(),
         };
         let bytes = encode(&certified);
-        set_head(&mut changes, &head);
         if certified.checkpoint.next.is_some() {
             changes.insert(epoch_key(certified.checkpoint.epoch), Some(bytes.clone()));
         }
@@ -471,18 +480,29 @@ impl LedgerState {
     /// certificates arrive for the intermediate checkpoints.
     pub(crate) fn settle(&mut self) -> Result<(), StoreError> {
         // Keep the newest layer, because its certificate may be about to arrive.
-        let Some(newest) = self.layers.pop_back() else {
-            return Ok(());
-        };
+        let changes = self.take_layers(self.layers.len().saturating_sub(1));
+        self.store.apply_owned(changes)
+    }
+
+    /// Removes the oldest `count` layers, and returns the changes that must now be written to the database. The
+    /// process exits if that write fails.
+    fn take_layers(&mut self, count: usize) -> Changes {
+        let stored = StablePages(&*self.store);
+        let ids = self
+            .layers
+            .range(..count)
+            .flat_map(|layer| layer.pages.keys());
+        let read = |id: &PageId| Some((*id, self.upper.page(id, &stored).ok()?));
+        self.generation.advance(|| ids.map(read).collect());
+
         let mut changes = Changes::new();
-        for Layer { head, pages, .. } in self.layers.drain(..) {
+        for Layer { head, pages, .. } in self.layers.drain(..count) {
             self.upper.note(&pages);
-            changes.append(&mut to_changes(pages));
+            changes.append(&mut to_changes(Arc::unwrap_or_clone(pages)));
             set_head(&mut changes, &head);
         }
-        self.store.apply_owned(changes)?;
-        self.layers = VecDeque::from([newest]);
-        Ok(())
+
+        changes
     }
 
     /// Returns the number of checkpoints whose changes are only in memory.
@@ -524,7 +544,7 @@ impl LedgerState {
     /// Adds a leaf that no block wrote, to simulate memory corruption.
     #[cfg(test)]
     pub(crate) fn corrupt(&mut self) {
-        self.recent.insert([7; 32], Some(vec![7]));
+        Arc::make_mut(&mut self.recent).insert([7; 32], Some(vec![7]));
     }
 
     /// Flushes the state database, so that the next start has less to replay.

@@ -18,6 +18,17 @@ pub struct UpperPages(RwLock<HashMap<PageId, Vec<u8>>>);
 impl UpperPages {
     /// Returns a page from the cache, or reads it from `all`.
     pub fn page(&self, id: &PageId, all: &dyn Pages) -> Result<Option<Vec<u8>>, StateError> {
+        self.shared_page(id, all, || true)
+    }
+
+    /// Like [`Self::page`], for a reader that runs beside a writer. The page is cached only if `is_current` confirms
+    /// that no write has begun since the read.
+    pub(crate) fn shared_page(
+        &self,
+        id: &PageId,
+        all: &dyn Pages,
+        is_current: impl Fn() -> bool,
+    ) -> Result<Option<Vec<u8>>, StateError> {
         if let Some(page) = self
             .0
             .read()
@@ -32,14 +43,16 @@ impl UpperPages {
             if cached.len() >= MAX_PAGES {
                 cached.retain(|id, _| id.depth() < LEVELS);
             }
-            cached.insert(*id, page.clone());
+            if is_current() {
+                cached.insert(*id, page.clone());
+            }
         }
         Ok(page)
     }
 
     /// Updates the cache with pages that are about to be written to disk.
-    pub fn note(&mut self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
-        let upper = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+    pub fn note(&self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
+        let mut upper = self.0.write().unwrap_or_else(PoisonError::into_inner);
         for (id, page) in pages {
             if id.depth() >= LEVELS && !upper.contains_key(id) {
                 continue;

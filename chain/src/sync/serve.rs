@@ -27,7 +27,7 @@ pub(crate) struct Server {
 
 impl Server {
     /// Handles one request from a peer. May block on disk reads.
-    pub(crate) fn respond(&self, request: Request, is_follower: bool) -> Response {
+    pub(crate) fn respond(&self, request: Request, source: &Source) -> Response {
         match request {
             // A validator that has diverged from the quorum must not serve its state.
             _ if self.consensus.is_diverged(&self.ledger) => Response::Nothing,
@@ -47,9 +47,7 @@ impl Server {
                     Response::Nothing
                 }),
             Request::Submit(transactions) => {
-                // All followers share one mempool quota.
-                let source = Source(is_follower.then(|| "validators without a seat".into()));
-                let taken = self.mempool.submit(&transactions, &source);
+                let taken = self.mempool.submit(&transactions, source);
                 Response::Submitted(
                     taken
                         .iter()

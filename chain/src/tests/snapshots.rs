@@ -287,3 +287,30 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         &path
     ));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn view_keeps_its_state_while_blocks_become_final() {
+    let mut chain = Chain::new(4);
+    (1..4).for_each(|i| chain.start(i));
+    let ledger = chain.start_open(0).await.ledger.clone();
+    let user = chain.user.account();
+    let nonce = |view: &crate::storage::view::StateView| {
+        let account = wmall_ledger::Reader(view).account(&user).unwrap();
+        account.and_then(|account| account.nonce(0)).unwrap_or(0)
+    };
+
+    let mut views = Vec::new();
+    for round in 0..6 {
+        views.push(ledger.view());
+        chain.put(0, round..round + 1).await;
+        assert_eq!(
+            Vec::from_iter(views.iter().map(nonce)),
+            Vec::from_iter(0..=round)
+        );
+    }
+
+    // The old views have read old pages, which must not have entered the cache that execution reads.
+    assert_eq!(ledger.next_nonce(&(user, 0)), Ok(6));
+    drop((views, ledger));
+    chain.stop_all().await;
+}

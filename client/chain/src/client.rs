@@ -123,6 +123,14 @@ impl ChainClient {
         }
     }
 
+    /// Lets a client with a visitor's token act for the session of an anonymous credential: it can then read the
+    /// account of `key`, and send that account's enrolment, payments and votes. Call it once, before the first request.
+    #[must_use]
+    pub fn with_session(self, key: &wmall_chain_api::KeyFile) -> Self {
+        self.network.dialer.set_session(key);
+        self
+    }
+
     /// Returns the chain's genesis.
     pub fn genesis(&self) -> &Genesis {
         &self.network.genesis

@@ -4,6 +4,7 @@
 //! validator serves the transactions.
 
 use std::time::{Duration, Instant};
+use wmall_client_light::Connection;
 
 use wmall_chain_api::{ChainApiClient, EntryView, PlaceView, Subject};
 use wmall_chain_runtime::records::Record;
@@ -56,13 +57,94 @@ fn served(entry: &EntryView) -> Result<Served, ChainError> {
 }
 
 impl ChainClient {
+    /// Returns the holdings that an account had when this chain succeeded its predecessor, as F + 1 validators
+    /// report them. A chain without a predecessor has none.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotProven`] if too few validators agree.
+    pub async fn inherited_holdings(
+        &self,
+        account: &AccountId,
+    ) -> Result<Vec<Holding>, ChainError> {
+        match self.genesis().predecessor {
+            Some(_) => self.inherited(account, None).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    async fn inherited(
+        &self,
+        account: &AccountId,
+        asset: Option<u32>,
+    ) -> Result<Vec<Holding>, ChainError> {
+        let id = (*account).into();
+        let request = |client: Connection| async move {
+            client.inherited_holdings(id, asset).await.map_err(failed)
+        };
+        let holdings = self
+            .network
+            .agree("the inherited balances have no proof", request)
+            .await?;
+        holdings
+            .iter()
+            .map(|holding| Ok(decode(&holding.0)?))
+            .collect()
+    }
+
+    /// Returns an account's balance before the chain's first block: that of the genesis, or the inherited one.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::inherited_holdings`].
+    pub async fn opening_balance(
+        &self,
+        account: &AccountId,
+        asset: AssetId,
+    ) -> Result<u64, ChainError> {
+        Ok(self.opening_holding(account, asset).await?.balance)
+    }
+
+    /// Returns what an account holds and owes in the modules, apart from its balances, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn positions(
+        &self,
+        account: &AccountId,
+    ) -> Result<wmall_chain_runtime::OpenPositions, ChainError> {
+        let query = serde_json::json!({ "positions": { "account": account, "at_ms": wmall_base::clock::now_ms() } });
+        self.query_as("members", query).await
+    }
+
+    /// Returns an account's holding before the chain's first block.
+    async fn opening_holding(
+        &self,
+        account: &AccountId,
+        asset: AssetId,
+    ) -> Result<Holding, ChainError> {
+        if self.genesis().predecessor.is_none() {
+            return held(
+                self.entry_at_genesis(&holding_key(account, asset))?.0,
+                asset,
+            );
+        }
+
+        self.inherited(account, Some(asset.0))
+            .await?
+            .pop()
+            .map_or_else(|| held(None, asset), Ok)
+    }
+
     /// Returns all changes to an account's balance of `asset` since the genesis, proven to be complete, and
-    /// the height of the checkpoint at which the list ends.
+    /// the height of the checkpoint at which the list ends. On a successor chain, the list starts with the
+    /// [inherited](Self::inherited_holdings) balance.
     ///
     /// # Errors
     ///
     /// [`ChainError::Refused`] if no validator's transaction index covers the whole chain,
-    /// [`ChainError::NotProven`] if the list is incomplete, [`ChainError::NotFound`] on a successor chain.
+    /// [`ChainError::NotProven`] if the list is incomplete.
     pub async fn statement(
         &self,
         account: &AccountId,
@@ -77,16 +159,11 @@ impl ChainClient {
                 Some(asset),
             )
             .await?;
-        if self.network.genesis.predecessor.is_some() {
-            let why = "statements are not available on this chain: they start at the genesis, but its accounts \
-                 were inherited from a predecessor";
-            return Err(ChainError::NotFound(why.into()));
-        }
         let height = state.height;
         let time = state.time;
         let fees = AssetId(client.parameters().await.map_err(failed)?.fees.asset);
-        let (first, _) = self.entry_at_genesis(&holding_key(account, asset))?;
-        let mut statement = Statement::new(*account, fees, held(first, asset)?);
+        let first = self.opening_holding(account, asset).await?;
+        let mut statement = Statement::new(*account, fees, first);
         let protocol = client.status().await.map_err(failed)?.protocol;
         let scheduled = protocol.map(|_| Subject::Scheduled((*account).into()));
         let mut history = Vec::new();

@@ -233,6 +233,22 @@ impl ChainClient {
         query_at(&self.nearest().await?, module, query).await
     }
 
+    /// Like [`Self::query_as`], but returns `None` if the validator rejects the query, as one of an older release does.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::query_as`].
+    pub async fn query_if_known<T: DeserializeOwned>(
+        &self,
+        module: &str,
+        query: Value,
+    ) -> Result<Option<T>, ChainError> {
+        match self.query_as(module, query).await {
+            Err(ChainError::Refused(_)) => Ok(None),
+            response => response.map(Some),
+        }
+    }
+
     /// Like [`Self::query_as`], at a validator that has made the block `height` final.
     ///
     /// # Errors
@@ -275,7 +291,11 @@ impl ChainClient {
     }
 
     /// Returns the ids of this chain and of its known predecessors, newest first.
-    pub(crate) async fn lineage(&self) -> Result<Vec<[u8; 32]>, ChainError> {
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn lineage(&self) -> Result<Vec<[u8; 32]>, ChainError> {
         let mut all = vec![self.genesis().id().0.0];
         if let Some(predecessor) = &self.genesis().predecessor {
             all.push(predecessor.chain);

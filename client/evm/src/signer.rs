@@ -133,7 +133,10 @@ impl Signer<'_> {
     ) -> Result<()> {
         let mut all = Vec::new();
         for OpenTransfer {
-            transfer, votes, ..
+            transfer,
+            votes,
+            is_frozen,
+            ..
         } in &open_transfers(self.chain).await?
         {
             let id = transfer.id;
@@ -145,6 +148,9 @@ impl Signer<'_> {
                     block: block.number,
                     time_s: block.time_s,
                 }
+            } else if *is_frozen {
+                // Without approvals the transfer expires, and its sender gets a refund.
+                continue;
             } else {
                 Attestation::Approve {
                     transfer: id,

@@ -25,11 +25,12 @@ export function codeLink(url: string, chainId: string, code: Bill | Voucher): st
   return `${url.replace(/\/+$/, "")}/app/#${"seed" in code ? "collect" : code.in_points ? "redeem" : "pay"}?${fields}`;
 }
 
-/** Reads such a link. Throws `usage` if it is incomplete, or for another chain. */
-export function parseCode(link: string, chainId: string): Bill | Voucher {
+/** Reads such a link. Throws `usage` if it is incomplete, or for another chain. `chainId` can be a `lineage()`. */
+export function parseCode(link: string, chainId: string | string[]): Bill | Voucher {
   const [, kind, query] = /#(collect|redeem|pay)\?(\S*)$/.exec(link.trim()) ?? [];
   const { m, r: reference, u, k, t, c } = Object.fromEntries(new URLSearchParams(query));
-  if (c !== chainId.slice(0, 16) || !reference || !/^\d{1,19}$/.test(u) || !(kind === "collect" || /^\d{1,15}$/.test(t))) {
+  const isKnown = [chainId].flat().some((id) => c === id.slice(0, 16));
+  if (!isKnown || !reference || !/^\d{1,19}$/.test(u) || !(kind === "collect" || /^\d{1,15}$/.test(t))) {
     throw new WmallError("usage", "this is not a complete code of this chain");
   }
   const sale = { merchant: showAccount(parseAccount(m)), reference, units: BigInt(u) };

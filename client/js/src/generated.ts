@@ -41,6 +41,7 @@ export type Stream = { module: number; asset: number; idle: Array<Uint8Array>; e
 export type Share = { deposited: bigint; index: bigint; accrued: bigint };
 export type AssetTerms = { symbol: string; cap: bigint | null; freezable: boolean };
 export type FailedAction = { body: Body; code: number; height: bigint; time: bigint };
+export type Freeze = { since_ms: bigint; claims: number | null; has_new_key: boolean };
 export type Hold = { module: number; terms: HoldTerms; expiry: bigint };
 export type AssetsAct =
   | { transfer: { asset: number; outputs: Array<[string, bigint]> } }
@@ -52,8 +53,11 @@ export type AssetsAct =
 export type AssetsAssetCreated = { asset: number };
 export type BillsBill = { merchant: string; reference: string; units: bigint; in_points: boolean };
 export type MallConversion = { merchant: string; units: bigint; limit: bigint };
+export type MallUnits = { sku: string; quantity: number };
+export type BillsRefund = { lines: Array<MallUnits>; units: bigint | null; restock: boolean; reference: string };
 export type BillsAct =
-  | { pay: { bill: BillsBill; convert: Array<MallConversion>; until_ms: bigint } };
+  | { pay: { bill: BillsBill; convert: Array<MallConversion>; until_ms: bigint } }
+  | { refund: { bill: BillsBill; refund: BillsRefund } };
 export type BillsPayment = { merchant: string; payer: string; transaction: string; at_ms: bigint };
 export type BillsEvent =
   | { repeated: BillsPayment };
@@ -83,11 +87,15 @@ export type ContractsAct =
   | { deploy: { name: string; code: Uint8Array; arguments: Array<string> } }
   | { call: { call: ContractsCall; limit: bigint; reference: string } }
   | { set_enabled: { contract: number; is_enabled: boolean } }
-  | { set_approved: { contract: number; is_approved: boolean } };
+  | { set_approved: { contract: number; is_approved: boolean } }
+  | { stop: { contract: number } }
+  | { return: { contract: number; to: string; funds: ContractsFunds } }
+  | { release: { contract: number; to: string; funds: ContractsFunds } };
 export type ContractsEvent =
   | { deployed: { contract: number } }
   | { emitted: { contract: number; owner: string; topic: string; text: string } }
-  | { returned: { output: string; work: bigint } };
+  | { returned: { output: string; work: bigint } }
+  | { paid: { contract: number; owner: string; payer: string; funds: ContractsFunds; reference: string } };
 export type ContractsContract = { id: number; name: string; owner: string; code: Uint8Array; methods: Array<string>; load_work: bigint; is_enabled: boolean; is_script: boolean; is_approved: boolean };
 export type ContractsSlot = { key: string; value: string };
 export type CouncilReady = { key: Uint8Array; epoch: bigint; address: string; signature: Uint8Array };
@@ -112,7 +120,8 @@ export type CredentialsAct =
   | { open: { name: string; terms: CredentialsPurposeTerms } }
   | { enrol: CredentialsEnrol }
   | { pay: { purpose: CredentialsPurposeId; asset: number; units: bigint; reference: string } }
-  | { vote: { purpose: CredentialsPurposeId; option: number } };
+  | { vote: { purpose: CredentialsPurposeId; option: number } }
+  | { return_budget: { name: string } };
 export type CredentialsEvent =
   | { paid: { pseudonym: Uint8Array } };
 export type CredentialsHolder = { issuer: string; account: string; request: Uint8Array; backup: Uint8Array; certificates: Array<CredentialsWeeklyCertificate> };
@@ -257,7 +266,6 @@ export type MallStockChange =
   | { add: number }
   | { remove: number }
   | { set: number };
-export type MallUnits = { sku: string; quantity: number };
 export type MallPurchase = { merchant: string; lines: Array<MallUnits>; max_total: bigint; min_return_days: number; convert: Array<MallConversion>; address: Uint8Array | null; referrer: string | null; reference: string };
 export type MallStep =
   | "accept"
@@ -296,6 +304,7 @@ export type MallDetail =
   | "market"
   | "category"
   | "product";
+export type MallShopRules = { return_voids_coupon: boolean; only_invited_referrers: boolean };
 export type MallAct =
   | { open: MallTerms }
   | "close"
@@ -317,7 +326,9 @@ export type MallAct =
   | { block: { merchant: string; buyer: string; is_blocked: boolean } }
   | { offer_reports: MallReportPrices }
   | { share_sales: { provider: string | null } }
-  | { buy_provider_report: { member: string; provider: string; until_ms: bigint; detail: MallDetail; limit: bigint } };
+  | { buy_provider_report: { member: string; provider: string; until_ms: bigint; detail: MallDetail; limit: bigint } }
+  | { refund: { order: bigint; refund: BillsRefund } }
+  | { set_rules: { merchant: string; rules: MallShopRules } };
 export type MallOrderState =
   | "placed"
   | "accepted"
@@ -337,6 +348,7 @@ export type MallPayout = { proceeds: bigint; fee: bigint; commission: bigint; po
 export type MallChange = { state: MallOrderState; at_ms: bigint; note: string };
 export type MallOrder = { id: bigint; buyer: string; merchant: string; state: MallOrderState; deadline_ms: bigint | null; total: bigint; refunded: bigint; delivery: MallDelivery | null; referrer: string | null; fee_bps: number; referral_bps: number; earn: bigint; payout: MallPayout | null; history: Array<MallChange>; timer: bigint };
 export type MallLine = { sku: string; product: number; price: bigint; quantity: number; returning: number; returned: number; return_days: number; stars: number | null; category: bigint; is_limited: boolean };
+export type MallLateRefunds = { units: bigint; quantities: Array<number> };
 export type MallRatings = { count: bigint; stars: bigint };
 export type MallShop = { merchant: string; is_open: boolean; stake: bigint; terms: MallTerms; ratings: MallRatings };
 export type MallProduct = { id: number; merchant: string; details: MallDetails; skus: Array<string>; ratings: MallRatings };
@@ -450,7 +462,8 @@ export type ReserveAct =
   | { correct: { gateway: string; reference: string; units: bigint } }
   | { move: { from: string; to: string; units: bigint } }
   | { liquidate: { merchant: string } }
-  | { write_off: { merchant: string; units: bigint; reference: string } };
+  | { write_off: { merchant: string; units: bigint; reference: string } }
+  | { cancel: { gateway: string; withdrawal: bigint } };
 export type ReserveGateway = { account: string; id: number; attested: bigint; pending: bigint; day: bigint; today: bigint };
 export type ReserveWithdrawal = { id: bigint; holder: string; units: bigint; fee: bigint; reference: string; until_ms: bigint };
 export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
@@ -577,11 +590,14 @@ export interface Types {
   Share: Share;
   AssetTerms: AssetTerms;
   FailedAction: FailedAction;
+  Freeze: Freeze;
   Hold: Hold;
   AssetsAct: AssetsAct;
   AssetsAssetCreated: AssetsAssetCreated;
   BillsBill: BillsBill;
   MallConversion: MallConversion;
+  MallUnits: MallUnits;
+  BillsRefund: BillsRefund;
   BillsAct: BillsAct;
   BillsPayment: BillsPayment;
   BillsEvent: BillsEvent;
@@ -665,7 +681,6 @@ export interface Types {
   MallVariant: MallVariant;
   MallListing: MallListing;
   MallStockChange: MallStockChange;
-  MallUnits: MallUnits;
   MallPurchase: MallPurchase;
   MallStep: MallStep;
   MallTarget: MallTarget;
@@ -680,6 +695,7 @@ export interface Types {
   MallMovement: MallMovement;
   MallReportPrices: MallReportPrices;
   MallDetail: MallDetail;
+  MallShopRules: MallShopRules;
   MallAct: MallAct;
   MallOrderState: MallOrderState;
   MallEvent: MallEvent;
@@ -688,6 +704,7 @@ export interface Types {
   MallChange: MallChange;
   MallOrder: MallOrder;
   MallLine: MallLine;
+  MallLateRefunds: MallLateRefunds;
   MallRatings: MallRatings;
   MallShop: MallShop;
   MallProduct: MallProduct;
@@ -756,16 +773,18 @@ export interface Types {
 
 /** The key and the value of each table. */
 export interface Tables {
+  "ledger.retired-keys": [[string, Uint8Array], bigint];
   "ledger.stream": [null, Stream];
   "ledger.shares": [Uint8Array, Share];
   "ledger.asset-terms": [number, AssetTerms];
   "ledger.symbols": [string, number];
   "ledger.frozen": [[number, Uint8Array], null];
   "ledger.failed-actions": [null, Array<FailedAction>];
+  "ledger.suspended": [null, Array<string>];
+  "ledger.freezes": [string, Freeze];
   "ledger.holds": [bigint, Hold];
   "ledger.permits": [string, null];
   "ledger.predecessors": [null, Array<Uint8Array>];
-  "ledger.suspended": [null, Array<string>];
   "bills.payments": [BillsBill, BillsPayment];
   "channels.peers": [Uint8Array, ChannelsPeer];
   "channels.outbox": [bigint, ChannelsTransfer];
@@ -801,6 +820,9 @@ export interface Tables {
   "mall.orders": [bigint, MallOrder];
   "mall.lines": [bigint, Array<MallLine>];
   "mall.policies": [string, MallPolicy];
+  "mall.shop-rules": [string, MallShopRules];
+  "mall.late-refunds": [bigint, MallLateRefunds];
+  "mall.coupon-minimums": [bigint, bigint];
   "mall.shops": [string, MallShop];
   "mall.products": [bigint, MallProduct];
   "market.pairs": [number, MarketPair];
@@ -895,6 +917,7 @@ export const LAYOUTS: Record<string, Layout> = {
     "Share": ["struct", {"deposited": "u64", "index": "u128", "accrued": "u128"}],
     "AssetTerms": ["struct", {"symbol": "string", "cap": ["option", "u64"], "freezable": "bool"}],
     "FailedAction": ["struct", {"body": "Body", "code": "u16", "height": "u64", "time": "u64"}],
+    "Freeze": ["struct", {"since_ms": "u64", "claims": ["option", "u32"], "has_new_key": "bool"}],
     "Hold": ["struct", {"module": "u16", "terms": "HoldTerms", "expiry": "u128"}],
     "AssetsAct": ["enum", {
         "transfer": ["struct", {"asset": "u32", "outputs": ["list", ["tuple", ["account", "u64"]]]}],
@@ -907,8 +930,11 @@ export const LAYOUTS: Record<string, Layout> = {
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
     "BillsBill": ["struct", {"merchant": "account", "reference": "string", "units": "u64", "in_points": "bool"}],
     "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
+    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
+    "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "BillsAct": ["enum", {
         "pay": ["struct", {"bill": "BillsBill", "convert": ["list", "MallConversion"], "until_ms": "u64"}],
+        "refund": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
     }],
     "BillsPayment": ["struct", {"merchant": "account", "payer": "account", "transaction": "id", "at_ms": "u64"}],
     "BillsEvent": ["enum", {
@@ -944,11 +970,15 @@ export const LAYOUTS: Record<string, Layout> = {
         "call": ["struct", {"call": "ContractsCall", "limit": "u64", "reference": "string"}],
         "set_enabled": ["struct", {"contract": "u32", "is_enabled": "bool"}],
         "set_approved": ["struct", {"contract": "u32", "is_approved": "bool"}],
+        "stop": ["struct", {"contract": "u32"}],
+        "return": ["struct", {"contract": "u32", "to": "account", "funds": "ContractsFunds"}],
+        "release": ["struct", {"contract": "u32", "to": "account", "funds": "ContractsFunds"}],
     }],
     "ContractsEvent": ["enum", {
         "deployed": ["struct", {"contract": "u32"}],
         "emitted": ["struct", {"contract": "u32", "owner": "account", "topic": "string", "text": "string"}],
         "returned": ["struct", {"output": "string", "work": "u64"}],
+        "paid": ["struct", {"contract": "u32", "owner": "account", "payer": "account", "funds": "ContractsFunds", "reference": "string"}],
     }],
     "ContractsContract": ["struct", {"id": "u32", "name": "string", "owner": "account", "code": ["fixed", 32], "methods": ["list", "string"], "load_work": "u64", "is_enabled": "bool", "is_script": "bool", "is_approved": "bool"}],
     "ContractsSlot": ["struct", {"key": "string", "value": "string"}],
@@ -976,6 +1006,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "enrol": "CredentialsEnrol",
         "pay": ["struct", {"purpose": "CredentialsPurposeId", "asset": "u32", "units": "u64", "reference": "string"}],
         "vote": ["struct", {"purpose": "CredentialsPurposeId", "option": "u8"}],
+        "return_budget": ["struct", {"name": "string"}],
     }],
     "CredentialsEvent": ["enum", {
         "paid": ["struct", {"pseudonym": "bytes"}],
@@ -1141,7 +1172,6 @@ export const LAYOUTS: Record<string, Layout> = {
         "remove": "u32",
         "set": "u32",
     }],
-    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
     "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
     "MallStep": ["enum", {
         "accept": "unit",
@@ -1185,6 +1215,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "category": "unit",
         "product": "unit",
     }],
+    "MallShopRules": ["struct", {"return_voids_coupon": "bool", "only_invited_referrers": "bool"}],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1207,6 +1238,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "offer_reports": "MallReportPrices",
         "share_sales": ["struct", {"provider": ["option", "account"]}],
         "buy_provider_report": ["struct", {"member": "account", "provider": "account", "until_ms": "u64", "detail": "MallDetail", "limit": "u64"}],
+        "refund": ["struct", {"order": "u64", "refund": "BillsRefund"}],
+        "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1229,6 +1262,7 @@ export const LAYOUTS: Record<string, Layout> = {
     "MallChange": ["struct", {"state": "MallOrderState", "at_ms": "u64", "note": "string"}],
     "MallOrder": ["struct", {"id": "u64", "buyer": "account", "merchant": "account", "state": "MallOrderState", "deadline_ms": ["option", "u64"], "total": "u64", "refunded": "u64", "delivery": ["option", "MallDelivery"], "referrer": ["option", "account"], "fee_bps": "u16", "referral_bps": "u16", "earn": "u64", "payout": ["option", "MallPayout"], "history": ["list", "MallChange"], "timer": "u128"}],
     "MallLine": ["struct", {"sku": "string", "product": "u32", "price": "u64", "quantity": "u32", "returning": "u32", "returned": "u32", "return_days": "u16", "stars": ["option", "u8"], "category": "u64", "is_limited": "bool"}],
+    "MallLateRefunds": ["struct", {"units": "u64", "quantities": ["list", "u32"]}],
     "MallRatings": ["struct", {"count": "u64", "stars": "u64"}],
     "MallShop": ["struct", {"merchant": "account", "is_open": "bool", "stake": "u64", "terms": "MallTerms", "ratings": "MallRatings"}],
     "MallProduct": ["struct", {"id": "u32", "merchant": "account", "details": "MallDetails", "skus": ["list", "string"], "ratings": "MallRatings"}],
@@ -1358,6 +1392,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "move": ["struct", {"from": "account", "to": "account", "units": "u64"}],
         "liquidate": ["struct", {"merchant": "account"}],
         "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "cancel": ["struct", {"gateway": "account", "withdrawal": "u64"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
     "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
@@ -1451,16 +1486,18 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
 
 /** The module and name of each table, and the layouts of its keys and values. */
 export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
+    "ledger.retired-keys": [0, "retired-keys", ["tuple", ["account", ["fixed", 32]]], "u64"],
     "ledger.stream": [0, "stream", "unit", "Stream"],
     "ledger.shares": [0, "shares", ["fixed", 16], "Share"],
     "ledger.asset-terms": [0, "asset-terms", "u32", "AssetTerms"],
     "ledger.symbols": [0, "symbols", "string", "u32"],
     "ledger.frozen": [0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"],
     "ledger.failed-actions": [0, "failed-actions", "unit", ["list", "FailedAction"]],
+    "ledger.suspended": [0, "suspended", "unit", ["list", "account"]],
+    "ledger.freezes": [0, "freezes", "account", "Freeze"],
     "ledger.holds": [0, "holds", "position", "Hold"],
     "ledger.permits": [0, "permits", "account", "unit"],
     "ledger.predecessors": [0, "predecessors", "unit", ["list", ["fixed", 32]]],
-    "ledger.suspended": [0, "suspended", "unit", ["list", "account"]],
     "bills.payments": [23, "payments", "BillsBill", "BillsPayment"],
     "channels.peers": [18, "peers", ["fixed", 32], "ChannelsPeer"],
     "channels.outbox": [18, "outbox", "position", "ChannelsTransfer"],
@@ -1496,6 +1533,9 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "mall.orders": [17, "orders", "position", "MallOrder"],
     "mall.lines": [17, "lines", "position", ["list", "MallLine"]],
     "mall.policies": [17, "policies", "account", "MallPolicy"],
+    "mall.shop-rules": [17, "shop-rules", "account", "MallShopRules"],
+    "mall.late-refunds": [17, "late-refunds", "position", "MallLateRefunds"],
+    "mall.coupon-minimums": [17, "coupon-minimums", "position", "u64"],
     "mall.shops": [17, "shops", "account", "MallShop"],
     "mall.products": [17, "products", "position", "MallProduct"],
     "market.pairs": [15, "pairs", "u32", "MarketPair"],
@@ -1550,7 +1590,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     10: ["no_effect", "another asset has this symbol"],
     11: ["no_effect", "the proof is invalid, or was made for another transaction"],
     12: ["no_effect", "the account's allowance on this chain is too low for this transaction"],
-    13: ["no_effect", "the account is frozen, because the council has suspended its member"],
+    13: ["no_effect", "the account or the points are frozen, because the council has suspended their member"],
+    14: ["no_effect", "this account belongs to a module or a contract, and takes no plain payments"],
     16: ["no_effect", "the chain has no such module"],
     17: ["no_effect", "the payload is malformed"],
     18: ["no_effect", "a value is zero, empty or out of range"],
@@ -1578,6 +1619,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     803: ["no_effect", "only the merchant, or its staff with the necessary right, may do this"],
     804: ["daily_limit", "this exceeds the staff key's daily limit; the merchant can raise it"],
     805: ["no_effect", "this exceeds the sponsor's daily quota (members.sponsor_quota)"],
+    806: ["no_effect", "the member cannot leave with what it owes"],
     900: ["no_effect", "the merchant has not created its points"],
     901: ["no_effect", "the merchant already has its points"],
     902: ["reference_used", "the merchant has used this reference for a different entry"],
@@ -1699,6 +1741,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2201: ["no_effect", "nobody has asked to replace this account's key"],
     2300: ["no_effect", "another account has paid this bill"],
     2301: ["no_effect", "the bill has expired"],
+    2302: ["no_effect", "nobody has paid a bill with this merchant, reference and amount"],
+    2303: ["no_effect", "the refund is empty, or exceeds what is left of the payment"],
     2400: ["no_effect", "there is no such contract"],
     2401: ["no_effect", "the code is not a valid contract"],
     2402: ["no_effect", "the contract has no such method"],
@@ -1710,6 +1754,9 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2408: ["no_effect", "a voting script needs the methods `ballot` and `tally`, and must not access the ledger"],
     2409: ["no_effect", "the seats have not approved this voting script"],
     2410: ["no_effect", "the contract is not a till of the merchant whose points it awards"],
+    2411: ["no_effect", "only the contract's owner may do this"],
+    2412: ["no_effect", "only a disabled contract's funds can be paid out without its code"],
+    2413: ["no_effect", "an owner can return only what the recipient has paid to the contract, and not got back"],
     2500: ["no_effect", "the chain has no bridge to an EVM chain, or its first committee has not confirmed it"],
     2501: ["no_effect", "the bridge is paused or halted"],
     2502: ["no_effect", "the account is not on the bridge's committee"],
@@ -1736,7 +1783,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     10: ["symbol_taken", "choose another symbol"],
     11: ["bad_proof", "create the transaction again, and do not change it afterwards"],
     12: ["no_allowance", "ask a merchant for `wmall chain allowance grant`; redeeming and cashing out still work"],
-    13: ["suspended", "ask the council to resume the member, or to replace its key"],
+    13: ["suspended", "ask the council to resume the member; after a new key, only undoing works until then"],
+    14: ["module_account", "pay the person instead, or use the command for that purpose, such as `wmall contract call --pay`"],
     16: ["unknown_module", "check the chain's protocol version with `wmall chain status`"],
     17: ["malformed", "encode the action with an SDK that matches the chain's protocol"],
     18: ["out_of_bounds", "change the value that the cause names, and send it again"],
@@ -1764,6 +1812,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     803: ["no_right", "sign with the merchant's key; `wmall member staff ls` shows the staff's rights"],
     804: ["daily_limit", "`wmall member staff ls` shows the limit and today's use"],
     805: ["sponsor_quota", "grant less, or wait for the next UTC day"],
+    806: ["open_debt", "`wmall chain positions` lists its debts, and how to settle them"],
     900: ["no_points", "the merchant runs `wmall points create`"],
     901: ["has_points", "`wmall points show` shows them"],
     902: ["entry_conflict", "`wmall chain reference` shows its first use; choose another reference"],
@@ -1885,6 +1934,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2201: ["no_key_request", "`wmall chain recovery show` lists the requests"],
     2300: ["bill_paid", "ask the cashier whether the bill is yours"],
     2301: ["bill_expired", "ask the cashier for a new code"],
+    2302: ["bill_unpaid", "give the transaction that paid the bill"],
+    2303: ["above_payment", "refund less, or leave out the amount to refund the rest"],
     2400: ["unknown_contract", "`wmall contract ls` lists the contracts"],
     2401: ["invalid_code", "build it as `wmall contract new` does; docs/design/contracts.md lists the rules"],
     2402: ["unknown_method", "`wmall contract show` lists its methods"],
@@ -1896,6 +1947,9 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2408: ["not_script", "start from `wmall contract new --example ranked-choice`"],
     2409: ["script_not_approved", "propose the decision of `wmall contract approve`, or use the built-in vote"],
     2410: ["contract_not_till", "the merchant adds the contract's account with `wmall member staff set`"],
+    2411: ["not_contract_owner", "sign with the key of the owner that `wmall contract show` names"],
+    2412: ["contract_enabled", "the owner runs `wmall contract stop`"],
+    2413: ["above_payments", "`wmall chain positions` lists the payments; the council decides on the rest with `wmall contract release`"],
     2500: ["no_evm_bridge", "`wmall evm status` shows the state; docs/guides/evm.md has the steps"],
     2501: ["evm_paused", "wait until `wmall evm status` shows it as open"],
     2502: ["not_evm_signer", "`wmall evm status` lists the signers"],

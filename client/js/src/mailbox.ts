@@ -152,6 +152,12 @@ export class Mailbox {
     return null;
   }
 
+  /** Whether the key could sign for the sender at the message's time, on this chain or a predecessor. */
+  private async wasSigned({ chain, key, sent_ms }: Envelope, account: string, author: string): Promise<boolean> {
+    if (!(await this.chain.lineage()).includes(chain)) return false;
+    return (await this.chain.queryIfKnown("members", { signed: { account, author, key, at_ms: sent_ms } })) === true;
+  }
+
   /** Returns up to 50 messages of a thread or of all threads, newest first, after the `next` of the previous page. */
   async read(thread: Thread | null = null, after: string | null = null): Promise<{ letters: Letter[]; next: string | null }> {
     const { envelopes, next } = await this.page(thread, after);
@@ -165,7 +171,8 @@ export class Mailbox {
       const id = hex.encode(idOf(envelope));
       const salted = await this.salted(envelope);
       const text = salted ? new TextDecoder().decode(salted.subarray(SALT)) : (letters.get(id)?.text ?? null);
-      const isVerified = signers.get(signer) === true && envelope.chain === this.chain.chainId;
+      const isCurrent = signers.get(signer) === true && envelope.chain === this.chain.chainId;
+      const isVerified = isCurrent || (await this.wasSigned(envelope, from, author));
       letters.set(id, { id, from, to, author, order: envelope.order || null, sentMs: envelope.sent_ms, text, isVerified });
     }
     return { letters: [...letters.values()], next };

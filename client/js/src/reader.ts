@@ -287,6 +287,20 @@ export class Reader {
     return this.network.inquire((peer) => peer.current.call("query", [module, query]));
   }
 
+  /** Like `query`, but returns null if the validators reject the query, as those of an older release do. */
+  async queryIfKnown(module: string, query: unknown): Promise<unknown> {
+    return this.query(module, query).catch((error: unknown) => {
+      if (error instanceof WmallError && error.code === "refused") return null;
+      throw error;
+    });
+  }
+
+  /** Returns the ids of this chain and of the chains that it has succeeded. The latter have no proof. */
+  async lineage(): Promise<string[]> {
+    const predecessors = (await this.queryIfKnown("members", "predecessors")) as string[] | null;
+    return [this.chainId, ...(predecessors ?? [])];
+  }
+
   /** Returns the units that a conversion would yield now. The figure has no proof. */
   async quote(sell: AssetName, buy: AssetName, units: bigint): Promise<bigint> {
     const [from, to] = [await this.merchant(sell), await this.merchant(buy)];

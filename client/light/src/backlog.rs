@@ -1,11 +1,11 @@
-//! Health findings about the ledger's scheduled actions, disputes and EVM bridge.
+//! Health findings about the ledger's scheduled actions, disputes, EVM bridge and backing.
 
 use wmall_chain_base::BacklogView;
 use wmall_proto::health::{Finding, Severity};
 
 const MAX_LAG_MS: u64 = 60_000;
 
-/// The codes of the findings. All are warnings.
+/// The codes of the findings about late work. All are warnings.
 pub const BACKLOG_CODES: [&str; 4] = [
     "SCHEDULE_LAGS",
     "ACTION_FAILED",
@@ -13,12 +13,16 @@ pub const BACKLOG_CODES: [&str; 4] = [
     "EVM_DEGRADED",
 ];
 
+/// The code of the warning that a gateway holds money that backs points, but may not pay it out.
+pub const BACKING_UNREACHABLE: &str = "BACKING_UNREACHABLE";
+
 pub(crate) fn findings(
     BacklogView {
         lag_ms,
         failed,
         late_disputes,
         evm,
+        unreachable_backing,
         ..
     }: &BacklogView,
 ) -> Vec<Finding> {
@@ -47,6 +51,15 @@ pub(crate) fn findings(
             (!evm.is_empty()).then(|| evm.join("; ")),
             "see `wmall evm status`, and the /healthz of the signer or gateway",
         ),
+        (
+            (!unreachable_backing.is_empty()).then(|| {
+                format!(
+                    "gateways hold backing that they may not pay out: {}",
+                    unreachable_backing.join(", ")
+                )
+            }),
+            "see `wmall reserve show`; resume each gateway, or have it return the money",
+        ),
     ];
     let finding = |(code, (what, advice)): (_, (Option<String>, _))| {
         Some(Finding {
@@ -59,6 +72,7 @@ pub(crate) fn findings(
     };
     BACKLOG_CODES
         .into_iter()
+        .chain([BACKING_UNREACHABLE])
         .zip(checks)
         .filter_map(finding)
         .collect()
@@ -77,9 +91,10 @@ mod tests {
         view.failed.push("block 7: insufficient balance".into());
         view.late_disputes = 1;
         view.evm.push("the bridge is halted".into());
+        view.unreachable_backing.push("a gateway".into());
         assert_eq!(
             Vec::from_iter(findings(&view).iter().map(|found| found.code)),
-            BACKLOG_CODES
+            [&BACKLOG_CODES[..], &[BACKING_UNREACHABLE]].concat()
         );
     }
 }

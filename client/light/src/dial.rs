@@ -1,8 +1,8 @@
 //! Connects to validators: in plain text on the local machine, with TLS and an access token to remote ones.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use jsonrpsee::core::client::Error as CallError;
@@ -15,7 +15,9 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::io::InspectReader;
 use wmall_base::text;
-use wmall_chain_base::{ChainAccess, ChainConfig, Hex, StatusView, Token};
+use wmall_chain_base::{
+    ChainAccess, ChainConfig, Hex, KeyFile, SESSION_HEADER, StatusView, Token, prove_session,
+};
 use wmall_proto::Address;
 use wmall_proto::address::Host;
 
@@ -40,6 +42,8 @@ pub struct Dialer {
     /// Timeout for one call.
     timeout: Duration,
     tls: Option<(TlsConnector, HeaderMap)>,
+    /// The proof of a session key, which each new connection presents.
+    session: OnceLock<HeaderValue>,
     /// The id of the client's chain, and the directory of its genesis.
     chain: Hex,
     genesis: PathBuf,
@@ -57,10 +61,22 @@ impl Dialer {
         Ok(Self {
             timeout,
             tls,
+            session: OnceLock::new(),
             chain,
             genesis: config.genesis.clone(),
             pool: Pool::default(),
         })
+    }
+
+    /// Makes later connections prove that the client holds `key`. Only the first call has an effect.
+    ///
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn set_session(&self, key: &KeyFile) {
+        if let Ok(mut proof) = HeaderValue::from_str(&prove_session(key, self.chain)) {
+            proof.set_sensitive(true);
+            self.session.get_or_init(|| proof);
+        }
     }
 
     /// Rejects the status of a validator whose chain id differs from that of the client's genesis.
@@ -172,8 +188,13 @@ impl Dialer {
                     .await
                     .map_err(late)?;
                 let stream = secured.map_err(|e| unreachable(&e))?;
+                let mut headers = headers.clone();
+                if let Some(proof) = self.session.get() {
+                    headers.insert(SESSION_HEADER, proof.clone());
+                }
+
                 builder
-                    .set_headers(headers.clone())
+                    .set_headers(headers)
                     .build_with_stream(url, InspectReader::new(stream, count))
                     .await
             }

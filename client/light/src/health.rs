@@ -349,7 +349,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(STORE_NETWORK.codes)
         .chain(CHAIN_NETWORK.codes)
         .chain(crate::backlog::BACKLOG_CODES)
-        .chain([MAILBOX_FAILING])
+        .chain([crate::backlog::BACKING_UNREACHABLE, MAILBOX_FAILING])
         .collect()
 }
 

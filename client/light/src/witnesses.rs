@@ -87,6 +87,52 @@ impl Network {
         Ok((client, status))
     }
 
+    /// Sends a request to all validators, and returns the response on which F + 1 of them agree.
+    ///
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn agree<T: PartialEq, F: Future<Output = Result<T, ChainError>>>(
+        &self,
+        what: &str,
+        request: impl Fn(Connection) -> F,
+    ) -> Result<T, ChainError> {
+        let request = &request;
+        let mut responses =
+            FuturesUnordered::from_iter(self.validators.iter().map(|validator| async move {
+                let (client, status) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await?;
+                Ok::<_, ChainError>((validator, status, request(client).await?))
+            }));
+
+        let mut groups = Vec::<(T, Witnesses<'_>)>::new();
+        let mut error = ChainError::Unreachable("no validator is configured".into());
+        while let Some(response) = responses.next().await {
+            let (address, status, found) = match response {
+                Ok(response) => response,
+                Err(why) => {
+                    error = why;
+                    continue;
+                }
+            };
+
+            let known = groups.iter().position(|(other, _)| *other == found);
+            let (found, mut witnesses) =
+                known.map_or_else(|| (found, self.witnesses()), |at| groups.swap_remove(at));
+            witnesses.add(address, &status);
+            if witnesses.suffice() {
+                return Ok(found);
+            }
+            groups.push((found, witnesses));
+        }
+
+        let best = groups
+            .iter()
+            .map(|(_, witnesses)| witnesses)
+            .max_by_key(|witnesses| witnesses.tally());
+        Err(best.map_or(error, |witnesses| {
+            witnesses.confirm(ChainError::NotFound(what.into()))
+        }))
+    }
+
     /// Sends a request over `first`. If that fails, sends it to all validators and returns the first success.
     pub async fn inquire<T, F: Future<Output = Result<T, ChainError>>>(
         &self,

@@ -280,8 +280,10 @@ impl<'a> Mailbox<'a> {
                 }
             };
             signers.insert(signer, is_verified);
-            let is_verified =
+            let is_current =
                 is_verified && envelope.header.chain.0 == self.chain.genesis().id().0.0;
+            let is_verified = is_current || self.was_signed(&envelope).await?;
+
             // An arbiter can get a message from both parties.
             let text = letters
                 .pop_if(|last| last.id == id)
@@ -299,6 +301,21 @@ impl<'a> Mailbox<'a> {
             });
         }
         Ok(Letters { letters, next })
+    }
+
+    /// Whether a message's key could sign for its sender at the message's time, on this chain or a predecessor.
+    async fn was_signed(&self, envelope: &Envelope) -> Result<bool> {
+        let Header {
+            chain,
+            from,
+            author,
+            sent_ms,
+            ..
+        } = envelope.header;
+        let query = json!({ "signed": { "account": from, "author": author, "key": envelope.key, "at_ms": sent_ms } });
+
+        let was_signed = self.chain.query_if_known("members", query).await? == Some(true);
+        Ok(was_signed && self.chain.lineage().await?.contains(&chain.0))
     }
 
     /// Lets an arbiter read the messages that a disputed order has so far, and returns their number. It skips those that

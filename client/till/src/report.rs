@@ -94,7 +94,7 @@ impl FromStr for Grouping {
 pub struct SalesRow {
     /// The day on which the orders closed. Empty in a report by product.
     pub day: String,
-    /// The variant. Empty in a report by day, for delivery fees, and for the refunds that arbiters have ruled.
+    /// The variant. Empty in a report by day, for delivery fees, and for refunds that belong to no variant.
     pub sku: String,
     /// The current name of its product.
     pub name: String,
@@ -157,17 +157,36 @@ fn parts<'a>(
 ) -> Vec<(&'a str, &'static str, Option<&'a String>, [u64; 4])> {
     let charges = sale.charges();
     let paid = charges.shares(&sale.lines, |line| line.quantity);
-    let refunded = charges.shares(&sale.lines, |line| line.returned);
-    let of_delivery = if sale.lines.iter().all(|line| line.kept() == 0) {
+
+    // A refund can be lower than the price of its goods, so the rows share what was really refunded.
+    let mut rest = sale.order.refunded;
+    let mut take = |price: u64| {
+        let share = price.min(rest);
+        rest -= share;
+        share
+    };
+    let refunded = Vec::from_iter(
+        charges
+            .shares(&sale.lines, |line| line.returned)
+            .into_iter()
+            .map(&mut take),
+    );
+    let is_all_returned = sale.lines.iter().all(|line| line.kept() == 0);
+    let of_delivery = take(if is_all_returned {
         charges.delivery_fee
     } else {
         0
+    });
+    let was_disputed = sale
+        .order
+        .entered_ms(wmall_chain_runtime::mall::OrderState::Disputed)
+        .is_some();
+    let others = if was_disputed {
+        "Refunds by arbiters"
+    } else {
+        "Other refunds"
     };
-    let ruled = refunded
-        .iter()
-        .copied()
-        .chain([of_delivery])
-        .fold(sale.order.refunded, u64::saturating_sub);
+
     let lines = sale
         .lines
         .iter()
@@ -188,7 +207,7 @@ fn parts<'a>(
             None,
             [0, 0, charges.delivery_fee, of_delivery],
         ),
-        ("", "Refunds by arbiters", None, [0, 0, 0, ruled]),
+        ("", others, None, [0, 0, 0, rest]),
     ];
     lines
         .chain(others)

@@ -5,7 +5,9 @@ use crate::account::Holding;
 use crate::asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, RECLAIMERS, SYMBOLS, is_symbol};
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
+use crate::freeze;
 use crate::ids::{AccountId, AssetId};
+use crate::module_account::{Intake, intake};
 use crate::money::{self, MoneyError};
 use crate::rules::Rule;
 use crate::{accrual, keys};
@@ -43,6 +45,10 @@ impl Context<'_, '_> {
     ) -> Result<(), MoneyError> {
         self.step(|this| this.acts_for(from))?;
         self.check_not_frozen(from, asset)?;
+        // A module pays from its own accounts only to those that it has checked when the payment was arranged.
+        if !self.pots.contains(from) {
+            self.check_recipient(to)?;
+        }
         self.move_units((*from, *to), asset, units)
     }
 
@@ -78,7 +84,7 @@ impl Context<'_, '_> {
     ///   reserved.
     pub fn issue(&mut self, to: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
         let supply = self.of_issuer(asset)?.supply.saturating_add(units);
-        self.check_account(to)?;
+        self.check_recipient(to)?;
         if self
             .state
             .get(&ASSET_TERMS, &asset)
@@ -247,14 +253,14 @@ impl Context<'_, '_> {
                 .is_some_and(|terms| terms.freezable)
     }
 
-    pub(super) fn check_not_frozen(
-        &self,
-        account: &AccountId,
-        asset: AssetId,
-    ) -> Result<(), Fault> {
-        if self.is_suspended(account) {
+    /// Fails if a freeze of any kind keeps an asset from leaving an account.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn check_not_frozen(&self, account: &AccountId, asset: AssetId) -> Result<(), Fault> {
+        if self.is_active(Rule::Suspensions) && freeze::blocks(self.state, account, asset) {
             return Err(Fault::Suspended);
         }
+
         let is_frozen = self.is_freezable(asset)
             && self
                 .state
@@ -271,8 +277,30 @@ impl Context<'_, '_> {
     ///
     /// # Errors
     ///
-    /// [`Fault::ReservedAccount`] if the id lies in the key range of a table.
+    /// [`Fault::ReservedAccount`] if the id lies in the key range of a table, or [`Fault::ModuleAccount`] if
+    /// a payment could never leave the account.
     pub fn check_account(&self, id: &AccountId) -> Result<(), Fault> {
+        self.check_not_reserved(id)?;
+
+        let is_closed =
+            self.is_active(Rule::ModuleAccounts) && intake(self.state, id) == Some(Intake::Booked);
+        if is_closed {
+            Err(Fault::ModuleAccount)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Like [`Self::check_account`], but accepts the accounts that the module has asked for.
+    pub(super) fn check_recipient(&self, id: &AccountId) -> Result<(), Fault> {
+        if self.pots.contains(id) || self.payees.contains(id) {
+            Ok(())
+        } else {
+            self.check_account(id)
+        }
+    }
+
+    fn check_not_reserved(&self, id: &AccountId) -> Result<(), Fault> {
         if self.is_active(Rule::ReservedAccounts) && keys::is_reserved(id) {
             Err(Fault::ReservedAccount)
         } else {
@@ -287,7 +315,7 @@ impl Context<'_, '_> {
         asset: AssetId,
         units: u64,
     ) -> Result<(), MoneyError> {
-        self.check_account(&to)?;
+        self.check_not_reserved(&to)?;
         if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
             return self.explained(Err(MoneyError::UnknownAsset(asset)));
         }

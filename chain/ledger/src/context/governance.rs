@@ -6,26 +6,28 @@ use std::ops::RangeInclusive;
 use wmall_rbft::{Epoch, Nonce, PublicKey, ValidatorSet};
 
 use super::{Authority, Context, READ_WORK};
+use crate::account::RETIRED_KEYS;
 use crate::account::{Account, BadKeys};
 use crate::fault::Fault;
+use crate::freeze::{FREEZES, Freeze};
 use crate::ids::{AccountId, AssetId};
 use crate::keys;
 use crate::money::{MoneyError, fee_pot, pot};
 use crate::parameters::{BadParameters, Parameters};
-use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS, SUSPENDED};
+use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS};
 use crate::rules::Rule;
 use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 
 /// The modules `keys`, `council` and `duties`.
-const SYSTEM_MODULES: RangeInclusive<u16> = 3..=5;
+pub(super) const SYSTEM_MODULES: RangeInclusive<u16> = 3..=5;
 /// The module `members`, which grants permits to members and their staff.
-const MEMBERS_MODULE: u16 = 8;
+pub(super) const MEMBERS_MODULE: u16 = 8;
 /// The module `equity`, which creates the foundation's account.
 const EQUITY_MODULE: u16 = 13;
 /// The module `gov`, which turns elections into validator changes.
 pub(crate) const GOV_MODULE: u16 = 16;
 /// The module `recovery`, which replaces lost keys.
-const RECOVERY_MODULE: u16 = 22;
+pub(super) const RECOVERY_MODULE: u16 = 22;
 
 impl Context<'_, '_> {
     /// Charges a change. If another module attempts it, the transaction fails and the change is rolled back.
@@ -97,6 +99,7 @@ impl Context<'_, '_> {
         units: u64,
     ) -> Result<(), MoneyError> {
         self.govern()?;
+        self.check_account(to)?;
         self.move_units((fee_pot(), *to), asset, units)
     }
 
@@ -207,6 +210,7 @@ impl Context<'_, '_> {
         // The sender's account exists, because it has just used a nonce.
         let key = keys::account(&transaction.unsigned.sender);
         let mut account: Account = self.state.read(&key).ok_or(BadKeys)?;
+        self.retire_keys(&account, &keys);
         account.set_keys(keys, threshold)?;
         self.state.write(key, &account);
         Ok(())
@@ -217,7 +221,7 @@ impl Context<'_, '_> {
         self.read_key(&keys::account(id))
     }
 
-    /// Makes `key` the only key of an account, and lifts its suspension.
+    /// Makes `key` the only key of an account. A frozen account can then send again. Before protocol 5, that lifts the freeze.
     ///
     /// # Errors
     ///
@@ -228,26 +232,41 @@ impl Context<'_, '_> {
         let mut account = self
             .account(id)
             .map_or_else(|| Account::shared(*id, vec![key], 1), Ok)?;
+        self.retire_keys(&account, &[key]);
         account.set_keys(vec![key], 1)?;
         self.state.write(keys::account(id), &account);
-        self.set_suspended(id, false).map_err(|_| BadKeys)
-    }
 
-    /// Stops an account from sending, signing for others and paying, or lets it again. Needs protocol 4.
-    ///
-    /// # Errors
-    ///
-    /// [`Fault::Forbidden`] unless the module is `members` or `recovery`.
-    pub fn set_suspended(&mut self, account: &AccountId, is_suspended: bool) -> Result<(), Fault> {
-        self.step(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
-        // Nobody could lift a suspension of the council.
-        if self.is_suspended(account) != is_suspended && *account != crate::genesis::council() {
-            let mut all = self.state.get(&SUSPENDED, &()).unwrap_or_default();
-            all.retain(|other| other != account);
-            all.extend(is_suspended.then_some(*account));
-            self.state.put(&SUSPENDED, &(), &all);
+        if !self.is_active(Rule::Freezes) {
+            return self.set_suspended(id, false).map_err(|_| BadKeys);
+        }
+        if let Some(freeze) = self.state.get(&FREEZES, id) {
+            self.state.put(
+                &FREEZES,
+                id,
+                &Freeze {
+                    has_new_key: true,
+                    ..freeze
+                },
+            );
         }
         Ok(())
+    }
+
+    /// Records until when the keys that an account loses have counted. A freeze ends that early.
+    fn retire_keys(&mut self, account: &Account, kept: &[PublicKey]) {
+        if !self.is_active(Rule::KeyHistory) {
+            return;
+        }
+
+        let lockout = self
+            .state
+            .get(&FREEZES, account.id())
+            .filter(|freeze| !freeze.has_new_key);
+        let until_ms = lockout.map_or(self.time.0, |freeze| freeze.since_ms);
+        for key in account.keys().0.iter().filter(|key| !kept.contains(key)) {
+            self.state
+                .put(&RETIRED_KEYS, &(*account.id(), *key), &until_ms);
+        }
     }
 
     /// Raises an account's allowance to `units`, and returns the increase.

@@ -13,11 +13,13 @@ impl Context<'_, '_> {
         let sender = replace(&mut self.sender, account);
         let authority = replace(&mut self.authority, Authority::Account(account));
         let pots = take(&mut self.pots);
+        let payees = take(&mut self.payees);
         let may_nest = replace(&mut self.may_nest, true);
         let result = guest(self);
         self.sender = sender;
         self.authority = authority;
         self.pots = pots;
+        self.payees = payees;
         self.may_nest = may_nest;
         result
     }

@@ -8,6 +8,7 @@ use crate::due;
 use crate::due::Priority;
 use crate::events::{HoldState, LedgerEvent};
 use crate::fault::Fault;
+use crate::hold::HOLDS_ACCOUNT;
 use crate::hold::{HOLDS, Hold, HoldTerms, LAST_HOLD, held};
 use crate::money::MoneyError;
 use crate::rules::Rule;
@@ -22,8 +23,9 @@ impl Context<'_, '_> {
     /// As [`Self::transfer`] from the payer to the payee.
     pub fn place_hold(&mut self, terms: HoldTerms) -> Result<u64, MoneyError> {
         self.charge(2 * STEP_WORK);
-        self.check_account(&terms.payee)?;
-        self.transfer((&terms.payer, &held()), terms.asset, terms.units)?;
+        self.check_recipient(&terms.payee)?;
+        let holds = self.payee(0, HOLDS_ACCOUNT);
+        self.transfer((&terms.payer, &holds), terms.asset, terms.units)?;
         let id = self
             .state
             .get(&LAST_HOLD, &())
@@ -123,7 +125,7 @@ impl Context<'_, '_> {
     }
 
     /// Runs the ledger's scheduled action for a hold.
-    pub(crate) fn expire(&mut self, id: u64) -> Result<(), MoneyError> {
+    pub(super) fn expire(&mut self, id: u64) -> Result<(), MoneyError> {
         let hold = self
             .get(&HOLDS, &Position(id.into()))
             .ok_or(Fault::UnknownHold)?;

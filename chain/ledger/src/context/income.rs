@@ -62,8 +62,9 @@ impl Context<'_, '_> {
     ///
     /// As [`Self::fund_stream`], and if the account is idle.
     pub fn take_accrued(&mut self, account: &AccountId) -> Result<u64, Fault> {
-        let stream =
-            self.stream(|this, stream| stream.module == this.module && !stream.is_idle(account))?;
+        let stream = self.stream(|this, stream| {
+            stream.module == this.module && !stream.is_idle(this.state, account)
+        })?;
         let mut share = stream.share(self.state, account);
         let units = share.take();
         self.state.put(&SHARES, &account.prefix(), &share);
@@ -83,7 +84,9 @@ impl Context<'_, '_> {
         units: u64,
     ) -> Result<(), Fault> {
         let mut stream = self.stream(|this, stream| {
-            this.pots.contains(pot) && stream.is_idle(pot) && !stream.is_idle(owner)
+            this.pots.contains(pot)
+                && stream.is_idle(this.state, pot)
+                && !stream.is_idle(this.state, owner)
         })?;
         let mut share = stream.share(self.state, owner);
         stream.earning = stream

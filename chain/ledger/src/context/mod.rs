@@ -4,6 +4,7 @@
 //! From protocol 2 on, the context confines the module, and meters its work. The charges are fixed per call, so
 //! that they do not depend on how the ledger is implemented. They are part of the protocol.
 
+mod freezes;
 mod funds;
 mod governance;
 mod guests;
@@ -75,6 +76,8 @@ pub struct Context<'a, 'b> {
     failed_call: Option<u16>,
     /// The module's accounts that it has asked for.
     pots: Vec<AccountId>,
+    /// The modules' accounts that it has declared to pay; see [`Self::payee`].
+    payees: Vec<AccountId>,
     work: Cell<u64>,
     max_work: u64,
     appointed: Vec<AccountId>,
@@ -147,6 +150,7 @@ impl<'a> Call<'a> {
             may_nest: false,
             failed_call: None,
             pots: Vec::new(),
+            payees: Vec::new(),
             work: Cell::new(0),
             max_work,
             appointed: Vec::new(),
@@ -260,6 +264,17 @@ impl Context<'_, '_> {
             self.pots.push(pot);
         }
         pot
+    }
+
+    /// Returns an account of any module, and allows paying it. The caller must see that the payment is booked.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn payee(&mut self, module: u16, name: &str) -> AccountId {
+        let account = money::pot(module, name);
+        if !self.payees.contains(&account) {
+            self.payees.push(account);
+        }
+        account
     }
 
     /// Whether the module may act for an account: one of its [own](Self::pot), or one that has signed the transaction.
@@ -405,8 +420,8 @@ impl Context<'_, '_> {
         self.appointed.push(account);
     }
 
-    /// Whether an account can neither send nor pay; see [`Self::set_suspended`].
+    /// Whether an account is frozen; see [`Self::set_suspended`].
     pub fn is_suspended(&self, account: &AccountId) -> bool {
-        self.is_active(Rule::Suspensions) && crate::protocol::is_suspended(self.state, account)
+        self.is_active(Rule::Suspensions) && crate::freeze::is_frozen(self.state, account)
     }
 }

@@ -4,7 +4,9 @@ use bincode::Encode;
 use wmall_rbft::Time;
 
 use super::{Context, STEP_WORK};
+use crate::codec::{decode, encode};
 use crate::due::{self, Due, Priority};
+use crate::fault::Fault;
 use crate::rules::Rule;
 use crate::table::Position;
 use crate::transaction::Body;
@@ -75,6 +77,29 @@ impl Context<'_, '_> {
             self.module,
             due::named(self.module, at, name),
         )
+    }
+
+    /// Resumes a page of the postponed actions, and schedules the next page for a later block.
+    pub(super) fn resume_postponed(&mut self, from: u128) {
+        self.charge(STEP_WORK.saturating_mul(due::DUE_AT_ONCE as u64 / 16));
+        if let Some(next) = due::resume(self.state, from) {
+            let body = Body {
+                module: 0,
+                payload: encode(&next),
+            };
+            self.enqueue(Priority::System, None, self.time.plus(1), body);
+        }
+    }
+
+    /// Runs a scheduled action of the ledger itself. The length of its payload tells its kind.
+    pub(crate) fn run_own(&mut self, payload: &[u8]) -> Result<(), Fault> {
+        if let Ok(from) = decode(payload) {
+            self.resume_postponed(from);
+            return Ok(());
+        }
+
+        let hold = decode(payload).map_err(|_| Fault::UnknownHold)?;
+        self.expire(hold).map_err(|_| Fault::UnknownHold)
     }
 
     fn schedule_at(

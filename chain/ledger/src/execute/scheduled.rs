@@ -6,7 +6,6 @@ use super::Execution;
 use crate::allowance::{self, Allowance};
 use crate::bill::lacks_permit;
 use crate::block::Receipt;
-use crate::codec::decode;
 use crate::context::{Authority, BLOCK_WORK, GOV_MODULE, TRANSACTION_WORK};
 use crate::due::{self, Cursor, DUE_AT_ONCE, Due, FailedAction, Priority};
 use crate::events::LedgerEvent;
@@ -16,6 +15,7 @@ use crate::ids::TransactionId;
 use crate::protocol::UPGRADED_FROM;
 use crate::rules::Rule;
 use crate::state::Overlay;
+use crate::table::Position;
 
 /// From protocol 4 on, a block with transactions gives users' actions this much work, and more for each transaction. A
 /// backlog thus takes a bounded share of a busy chain.
@@ -78,10 +78,10 @@ impl Execution<'_> {
         let mut cursor = Cursor::new(priority);
         while receipts.len() < max
             && self.work < max_work
-            && let Some(due) = cursor.pop(state, self.block.time)
+            && let Some((place, due)) = cursor.pop(state, self.block.time)
         {
             state.keep();
-            receipts.extend(self.run_one(state, due, priority, receipts.len() as u32));
+            receipts.extend(self.run_one(state, place, due, priority, receipts.len() as u32));
             cursor.rewind(state);
             state.keep();
         }
@@ -90,6 +90,7 @@ impl Execution<'_> {
     fn run_one(
         &mut self,
         state: &mut Overlay<'_>,
+        place: Option<Position>,
         due: Due,
         priority: Priority,
         index: u32,
@@ -103,13 +104,21 @@ impl Execution<'_> {
             (module, Authority::Schedule),
             origin,
             TRANSACTION_WORK,
-            |context| match decode(&due.body.payload) {
-                Ok(hold) if module == 0 => {
-                    context.expire(hold).map_err(|_| Fault::UnknownHold as u16)
-                }
+            |context| match module {
+                0 => context
+                    .run_own(&due.body.payload)
+                    .map_err(|fault| fault as u16),
                 _ => runtime.run_due(&due.body, context),
             },
         );
+
+        let is_blocked = ran.result == Err(Fault::Suspended as u16) && priority == Priority::User;
+        if is_blocked && Rule::Freezes.is_active(self.rules.protocol) {
+            state.discard();
+            due::postpone(state, place, due);
+            return None;
+        }
+
         let mut events = vec![
             LedgerEvent::Scheduled {
                 by: due.by,

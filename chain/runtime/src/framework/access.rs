@@ -66,10 +66,12 @@ impl Viewer {
 
     /// Returns a receipt with only the balance changes of the caller's accounts, and the events of their contracts.
     pub fn own_part(&self, receipt: &Receipt) -> Receipt {
+        // A statement needs the id of the transaction that scheduled an action.
         let is_own = |event: &&Event| {
-            readers_of(event)
-                .iter()
-                .any(|id| self.accounts.contains(id))
+            matches!(LedgerEvent::of(event), Some(LedgerEvent::Scheduled { .. }))
+                || readers_of(event)
+                    .iter()
+                    .any(|id| self.accounts.contains(id))
         };
         Receipt {
             fee: 0,

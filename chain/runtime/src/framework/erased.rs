@@ -6,6 +6,7 @@ use wmall_ledger::{BadGenesis, Genesis, Launch, Unsigned};
 use wmall_proofs::Binding;
 
 use super::module::{Decree, QueryError};
+use super::positions::Listing;
 use super::prelude::*;
 use super::proof::Claim;
 use super::source::Read;
@@ -33,6 +34,10 @@ pub(crate) struct AnyModule {
     pub(crate) audience: fn(&Value) -> Option<Audience>,
     pub(crate) broken_invariant: fn(Reader<'_>) -> Read<Option<String>>,
     pub(crate) migration: fn(u16) -> Option<Vec<u8>>,
+    pub(crate) accounts: &'static [ModuleAccount],
+    pub(crate) list_positions: fn(&mut Listing<'_>) -> Read<()>,
+    pub(crate) debt: fn(&Reader<'_>, &AccountId, u64) -> Read<Option<OpenPosition>>,
+    pub(crate) debt_in_block: fn(&Context<'_, '_>, &AccountId) -> Read<Option<OpenPosition>>,
     pub(crate) late_disputes: fn(Reader<'_>, u64) -> Read<usize>,
     pub(crate) declared_work: fn(&[u8]) -> u64,
     pub(crate) is_duty: fn(&Unsigned) -> bool,
@@ -118,6 +123,10 @@ impl AnyModule {
             is_duty: M::is_duty,
             late_disputes: M::late_disputes,
             migration: M::migration,
+            accounts: M::Positions::ACCOUNTS,
+            list_positions: M::Positions::list,
+            debt: |state, account, now_ms| M::Positions::debt(state, account, now_ms),
+            debt_in_block: |context, account| M::Positions::debt(context, account, context.time.0),
             overrule_council: M::overrule_council,
             readers: M::readers,
             event_readers: M::event_readers,

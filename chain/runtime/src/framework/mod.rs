@@ -7,6 +7,7 @@ pub(crate) mod erased;
 pub(crate) mod error;
 pub(crate) mod helpers;
 pub(crate) mod module;
+pub(crate) mod positions;
 pub(crate) mod prelude;
 pub(crate) mod proof;
 pub(crate) mod registry;

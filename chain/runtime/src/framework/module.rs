@@ -14,6 +14,7 @@ use wmall_proofs::Binding;
 use super::audience::{Audience, Visibility};
 use super::description::{Description, Message};
 use super::error::{Code, Failure, Outcome, ResultCode};
+use super::positions::Positions;
 use super::proof::Claim;
 
 /// A module that executes one family of transactions.
@@ -46,6 +47,8 @@ pub(crate) trait Module: Sync {
     /// The data of the module's events.
     type Event: Encode + Decode<()> + Serialize + JsonSchema;
     type Query: ModuleQuery;
+    /// What an account can hold or owe in the module, and the module's own accounts.
+    type Positions: Positions;
     /// The module's section in `chain.toml`, without its parameters.
     type Section: DeserializeOwned + JsonSchema;
 

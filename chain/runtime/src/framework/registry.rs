@@ -20,6 +20,9 @@ use super::proof;
 /// The list of modules. They provide it, so that the framework imports none of them.
 pub(crate) trait Registry {
     const ALL: &[AnyModule];
+
+    /// Describes an account that does not cover the positions in it, if there is one.
+    fn uncovered_account(state: Reader<'_>) -> Result<Option<String>, StateError>;
 }
 
 pub(crate) fn find(number: u16) -> Result<&'static AnyModule, Code> {
@@ -288,6 +291,10 @@ pub fn audience_of_query(module: &str, query: &Value) -> Option<Audience> {
 ///
 /// Returns [`StateError`] with the first invariant that does not hold, or if the state is unreadable.
 pub fn check_invariants(state: &dyn State) -> Result<(), StateError> {
+    if let Some(uncovered) = Modules::uncovered_account(Reader(state))? {
+        return Err(StateError(uncovered));
+    }
+
     Modules::ALL
         .iter()
         .try_for_each(|module| match (module.broken_invariant)(Reader(state))? {

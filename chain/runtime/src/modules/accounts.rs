@@ -1,10 +1,14 @@
-//! The names of the accounts that the ledger and the modules keep.
-
-use wmall_ledger::{AccountId, fee_pot, held};
+//! The accounts that the ledger and the modules keep, as the modules declare them.
 
 use super::prelude::*;
-use crate::reserve::{basket_account, withdrawals_account};
-use crate::{assets, points, settlement, wmall};
+use crate::framework::positions::first_uncovered;
+use crate::framework::registry::{Modules, Registry};
+use crate::members::ROSTER;
+
+const OF_LEDGER: [ModuleAccount; 2] = [
+    ModuleAccount::open("fees", "the fees"),
+    ModuleAccount::booked("holds", "the holds"),
+];
 
 /// Returns the name of an account for which no key can sign, such as "the basket".
 pub fn account_name(account: &AccountId) -> Option<&'static str> {
@@ -14,25 +18,36 @@ pub fn account_name(account: &AccountId) -> Option<&'static str> {
         .map(|(_, name)| name)
 }
 
+/// Returns each account with its module's number, in the order of the modules.
+pub(crate) fn declared() -> impl Iterator<Item = (u16, ModuleAccount)> {
+    let of_modules = Modules::ALL.iter().flat_map(|module| {
+        module
+            .accounts
+            .iter()
+            .map(|account| (module.number, *account))
+    });
+    OF_LEDGER
+        .map(|account| (0, account))
+        .into_iter()
+        .chain(of_modules)
+}
+
+/// Returns the accounts with their titles. Protocol 4 stores them in this order.
 pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
-    let all = [
-        (pot(CHANNELS_MODULE, "locked"), "the bridges"),
-        (
-            pot(CREDENTIALS_MODULE, "budgets"),
-            "the budgets of purposes",
-        ),
-        (pot(SHIELDED_MODULE, "pool"), "the hidden amounts"),
-        (pot(EVM_MODULE, "locked"), "the EVM bridge"),
-        (pot(GROWTH_MODULE, "rewards"), "the growth rewards"),
-        (fee_pot(), "the fees"),
-        (held(), "the holds"),
-        (assets::scheduled(), "the scheduled transfers"),
-        (points::members_account(), "the member numbers"),
-        (basket_account(), "the basket"),
-        (withdrawals_account(), "the withdrawals"),
-        (settlement::deposits_account(), "the deposits"),
-    ];
-    all.into_iter().chain(wmall::module_accounts()).collect()
+    let mut all = Vec::from_iter(declared());
+    all.sort_by_key(|(module, _)| *module < CHANNELS_MODULE);
+    all.into_iter()
+        .map(|(module, account)| (pot(module, account.name), account.title))
+        .collect()
+}
+
+pub(super) fn uncovered(state: Reader<'_>) -> Read<Option<String>> {
+    let members = page(state, &ROSTER, 0..=u128::MAX, usize::MAX)?;
+    let describe = |(account, asset): (AccountId, AssetId)| {
+        let name = account_name(&account).map_or_else(|| account.address(), String::from);
+        format!("the account of {name} has less of asset {asset} than it holds for others")
+    };
+    Ok(first_uncovered(state, &members)?.map(describe))
 }
 
 /// Whether [`check_invariants`](crate::check_invariants) may read a state key. Users' accounts and references, which are
@@ -44,8 +59,9 @@ pub fn is_audited(key: &Key) -> bool {
     OWN.contains(&id.prefix())
         || wmall_ledger::is_reserved(&id)
             && !crate::payments::REFERENCES.contains(key)
-            && !points::ENTRIES.contains(key)
+            && !crate::points::ENTRIES.contains(key)
             && !crate::bills::PAYMENTS.contains(key)
+            && !crate::bills::REFUNDED.contains(key)
             && !crate::contracts::SLOTS.contains(key)
             && !crate::contracts::CODE.contains(key)
 }

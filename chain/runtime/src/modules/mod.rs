@@ -9,6 +9,8 @@ pub mod mall;
 mod prelude;
 pub mod privacy;
 
+use wmall_ledger::{Reader, StateError};
+
 use crate::framework::erased::AnyModule;
 use crate::framework::registry::{Modules, Registry};
 
@@ -41,4 +43,8 @@ impl Registry for Modules {
         AnyModule::of::<extensions::evm::Evm>(),
         AnyModule::of::<equity::growth::Growth>(),
     ];
+
+    fn uncovered_account(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        accounts::uncovered(state)
+    }
 }

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use wmall_ledger::{Genesis, LightClient, Predecessor, StateError};
+use wmall_ledger::{
+    AccountId, AssetId, Genesis, LightClient, Predecessor, StateError, account_key, holding_key,
+};
 use wmall_rbft::{Digest, Sequence};
 use wmall_runtime::folder::write_durably;
 
@@ -179,6 +181,46 @@ impl Inherited {
             snapshots,
             snapshot,
         }))
+    }
+
+    /// Returns an account's encoded holdings in the snapshot: that of `asset`, or up to `max` of all.
+    pub(crate) fn holdings(
+        &self,
+        account: &AccountId,
+        asset: Option<AssetId>,
+        max: usize,
+    ) -> Result<Vec<Vec<u8>>, StateError> {
+        let index = &self.snapshot.index;
+        let mut keys = [account_key(account); 2];
+        match asset {
+            Some(asset) => keys = [holding_key(account, asset); 2],
+            None => keys[1][16..].fill(u8::MAX),
+        }
+        let keys = keys[0]..=keys[1];
+        let damaged = |why: &dyn std::fmt::Display| {
+            StateError(format!("cannot read the predecessor's snapshot: {why}"))
+        };
+
+        let mut found = Vec::new();
+        for number in index.parts_with(&keys) {
+            let path = self.snapshots.path(&index.parts[number].file);
+            let bytes = fs::read(path).map_err(|why| damaged(&why))?;
+            let leaves = index
+                .read_part(number, &bytes)
+                .map_err(|why| damaged(&why))?;
+            found.extend(
+                leaves
+                    .into_iter()
+                    .filter(|(key, _)| keys.contains(key) && *key != account_key(account))
+                    .map(|(_, holding)| holding),
+            );
+            if found.len() >= max {
+                break;
+            }
+        }
+
+        found.truncate(max);
+        Ok(found)
     }
 
     /// Verifies each part of the snapshot and adds its leaves to `state`.

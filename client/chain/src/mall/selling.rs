@@ -3,6 +3,7 @@
 use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::growth::{self, Contributor, GrowthOverview};
+use wmall_chain_runtime::mall::COUPON_MINIMUMS;
 use wmall_chain_runtime::mall::{
     CHARGES, Charges, Choices, OrderDetails, OrderQuote, POLICIES, Policy, Pricing, Query, Units,
     WholeOrder,
@@ -65,6 +66,26 @@ impl ChainClient {
             lines,
             charges,
         })
+    }
+
+    /// Returns the POINT that the buyer gets for the return that it has announced, or 0 if there is none.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn pending_refund(&self, details: &OrderDetails) -> Result<u64, ChainError> {
+        let OrderDetails { order, lines, .. } = details;
+        let has_return = lines.iter().any(|line| line.returning > 0);
+        if !has_return || self.protocol().await? < 5 {
+            return Ok(details.charges().pending_refund(lines));
+        }
+
+        let minimum = self
+            .table_entry(&COUPON_MINIMUMS, &Position(order.id.into()))
+            .await?;
+        Ok(details
+            .charges()
+            .refund_of_return(lines, order.refunded, minimum))
     }
 
     /// Returns what an order would cost now, or why its method or coupon would be rejected, unverified. Needs protocol 4.

@@ -220,7 +220,7 @@ fn dispatch(context: &Context, command: Command) -> Running<'_> {
             boxed(async move || privacy::private::run(context, command).await)
         }
         Command::Credential(Lazy(command)) => {
-            boxed(async move || privacy::credential::run(context, &context.chain()?, command).await)
+            boxed(async move || privacy::credential::run(context, command).await)
         }
         Command::Hidden(Lazy(command)) => {
             boxed(async move || privacy::hidden::run(context, &context.chain()?, command).await)

@@ -249,6 +249,7 @@ fn of_chain(all: &mut Outputs) {
     all.add::<Vec<IngestedFile>>(&["chain ingest"]);
     all.add::<Vec<history::Entry>>(&["chain history"]);
     all.add::<history::Statement>(&["chain statement"]);
+    all.add::<super::chain::positions::ShownPositions>(&["chain positions"]);
     all.add::<super::chain::verify::Verified>(&["chain verify"]);
     all.add::<Audited>(&["chain audit"]);
     all.add::<key::Shown>(&[
@@ -274,7 +275,7 @@ fn of_loyalty(all: &mut Outputs) {
     all.add::<till::Imported>(&["points import"]);
     all.add::<super::loyalty::connector::OpeningBalances>(&["points connector opening"]);
     all.add::<wmall_till::Comparison>(&["points connector compare"]);
-    all.add::<reserve::Backing>(&["reserve show"]);
+    all.add::<super::loyalty::reserve::ShownBacking>(&["reserve show"]);
     all.add::<Vec<reserve::Withdrawal>>(&["reserve withdrawals"]);
     all.add::<exchange::Quote>(&["exchange quote"]);
     all.add::<Vec<statement::Shown>>(&["settlement ls", "settlement disputes"]);
@@ -336,7 +337,7 @@ fn of_equity_and_mall(all: &mut Outputs) {
     all.add::<Vec<mall::Order>>(&["order ls"]);
     all.add::<super::mall::order::Address>(&["order address"]);
     all.add::<Vec<mall::Auction>>(&["ads show", "ads ls"]);
-    all.add::<mall::Policy>(&["mall policy show"]);
+    all.add::<super::mall::policy::ShownPolicy>(&["mall policy show"]);
     all.add::<Vec<mall::IssuedCoupon>>(&["mall coupon ls"]);
     all.add::<Vec<mall::LocalStock>>(&["mall inventory ls"]);
     all.add::<Vec<mall::StockRecord>>(&["mall inventory records"]);

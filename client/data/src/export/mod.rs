@@ -22,6 +22,7 @@ use wmall_proto::rpc::Condition;
 pub use self::destination::Destination;
 pub use self::error::ExportError;
 use self::source::{Mark, Source};
+use self::tables::{OPENING_BALANCES, Tables};
 
 const CURSOR: &str = "export.json";
 
@@ -61,12 +62,24 @@ struct Cursor {
     chain: Hex,
     scope: Scope,
     sources: BTreeMap<String, Progress>,
+    /// Number of successor chains onto which the export has continued. Heights start again on each.
+    #[serde(default)]
+    successions: u32,
+    /// Whether the balances that the chain has inherited are written.
+    #[serde(default)]
+    has_opening: bool,
     #[serde(skip)]
     condition: Condition,
 }
 
 impl Cursor {
-    async fn open(to: &Destination, chain: Hex, scope: Scope) -> Result<Self, ExportError> {
+    /// Opens the cursor of the chain `lineage[0]`, or of one of its predecessors.
+    async fn open(
+        to: &Destination,
+        lineage: &[[u8; 32]],
+        scope: Scope,
+    ) -> Result<Self, ExportError> {
+        let chain = Hex(lineage[0]);
         let (bytes, condition) = to.read(CURSOR).await?;
         let found = match bytes {
             Some(bytes) => Some(Self {
@@ -78,12 +91,75 @@ impl Cursor {
                 chain,
                 scope,
                 sources: BTreeMap::new(),
+                successions: 0,
+                has_opening: false,
                 condition,
             }),
         };
-        found
-            .filter(|cursor| (cursor.format, cursor.chain, cursor.scope) == (1, chain, scope))
-            .ok_or(ExportError::Foreign)
+
+        let mut cursor = found
+            .filter(|cursor| {
+                cursor.format == 1 && cursor.scope == scope && lineage.contains(&cursor.chain.0)
+            })
+            .ok_or(ExportError::Foreign)?;
+        if cursor.chain != chain {
+            cursor.chain = chain;
+            cursor.successions += 1;
+            cursor.has_opening = false;
+            // The successor may lack rows of an unfinished part, so the part is planned again.
+            cursor
+                .sources
+                .values_mut()
+                .for_each(|progress| progress.writing = None);
+        }
+
+        Ok(cursor)
+    }
+
+    /// Returns the name of a source's progress and files.
+    fn name_of(&self, source: &Source) -> String {
+        match source {
+            Source::Blocks | Source::History(..) if self.successions > 0 => {
+                format!("{}.{}", source.name(), self.successions)
+            }
+            _ => source.name(),
+        }
+    }
+
+    /// Writes the balances that the exported accounts have inherited, once for each successor. Returns their number.
+    async fn write_opening(
+        &mut self,
+        chain: &ChainClient,
+        sources: &[Source],
+        to: &Destination,
+    ) -> Result<u64, ExportError> {
+        if self.has_opening || chain.genesis().predecessor.is_none() {
+            return Ok(0);
+        }
+
+        let mut tables = Tables::default();
+        for source in sources {
+            if let Source::Sales(account) = source {
+                for holding in chain.inherited_holdings(account).await? {
+                    tables.add_opening(chain.genesis().time.0, account, &holding);
+                }
+            }
+        }
+
+        // The cursor comes first, because a directory with other files is not taken for an export.
+        self.write(to).await?;
+        for (table, (bytes, _)) in &tables.0 {
+            to.write(
+                &format!("{table}/{:.32}.jsonl", self.chain.to_string()),
+                bytes,
+                Condition::None,
+            )
+            .await?;
+        }
+
+        self.has_opening = true;
+        self.write(to).await?;
+        Ok(tables.rows())
     }
 
     async fn save(
@@ -92,7 +168,11 @@ impl Cursor {
         source: &Source,
         progress: Progress,
     ) -> Result<(), ExportError> {
-        self.sources.insert(source.name(), progress);
+        self.sources.insert(self.name_of(source), progress);
+        self.write(to).await
+    }
+
+    async fn write(&mut self, to: &Destination) -> Result<(), ExportError> {
         self.condition = to
             .write(
                 CURSOR,
@@ -138,7 +218,7 @@ pub async fn export(
     from_height: u64,
 ) -> Result<Exported, ExportError> {
     let _lock = to.lock()?;
-    let mut cursor = Cursor::open(to, chain.genesis().id().0.into(), scope).await?;
+    let mut cursor = Cursor::open(to, &chain.lineage().await?, scope).await?;
     let head = chain
         .any()
         .await?
@@ -154,7 +234,14 @@ pub async fn export(
         height: head.final_height,
         rows: BTreeMap::new(),
     };
-    for source in sources(chain, scope).await? {
+
+    let sources = sources(chain, scope).await?;
+    let opening = cursor.write_opening(chain, &sources, to).await?;
+    exported
+        .rows
+        .extend((opening > 0).then(|| (OPENING_BALANCES.into(), opening)));
+
+    for source in sources {
         let is_by_time = matches!(source, Source::Sales(_));
         let until = [
             if is_by_time {
@@ -169,8 +256,11 @@ pub async fn export(
             writing: None,
         };
         loop {
-            let Progress { done, writing } =
-                cursor.sources.get(&source.name()).copied().unwrap_or(start);
+            let Progress { done, writing } = cursor
+                .sources
+                .get(&cursor.name_of(&source))
+                .copied()
+                .unwrap_or(start);
             let part = source
                 .read(
                     chain,
@@ -201,7 +291,7 @@ pub async fn export(
             for (table, (bytes, rows)) in &part.tables.0 {
                 let name = format!(
                     "{table}/{}-{:013}-{:06}.jsonl",
-                    source.name(),
+                    cursor.name_of(&source),
                     done[0],
                     done[1]
                 );

@@ -9,6 +9,8 @@ use wmall_chain_runtime::mall::{OrderDetails, OrderState};
 use wmall_chain_runtime::{decode_act, decode_event, result_code};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Unsigned};
 
+pub(super) const OPENING_BALANCES: &str = "opening_balances";
+
 /// The rows of one part, by table, with their number.
 #[derive(Default)]
 pub(super) struct Tables(pub(super) BTreeMap<&'static str, (Vec<u8>, u64)>);
@@ -112,6 +114,18 @@ impl Tables {
             });
             self.add("movements", &row);
         }
+    }
+
+    pub(super) fn add_opening(
+        &mut self,
+        at_ms: u64,
+        account: &AccountId,
+        holding: &wmall_ledger::Holding,
+    ) {
+        let row = json!({
+            "time": timestamp(at_ms), "account": account.address(), "asset": holding.asset, "units": holding.balance
+        });
+        self.add(OPENING_BALANCES, &row);
     }
 
     pub(super) fn add_order(&mut self, closed_ms: u64, sale: &OrderDetails) {

@@ -12,12 +12,20 @@ import { Confirm, Heading, PayWith } from "./payments.js";
 
 const unknownCode = (): Notice => new Notice(t("This code is incomplete, or not meant for this wallet."));
 
-function scanned({ chain }: Session): Bill | Voucher {
-  try {
-    return parseCode(location.hash, chain.chainId);
-  } catch {
-    throw unknownCode();
-  }
+async function scanned({ chain }: Session): Promise<Bill | Voucher> {
+  const link = location.hash;
+  const read = (chains: string[]): Bill | Voucher | null => {
+    try {
+      return parseCode(link, chains);
+    } catch {
+      return null;
+    }
+  };
+
+  // A printed voucher outlives its chain.
+  const code = read([chain.chainId]) ?? read(await chain.lineage());
+  if (!code) throw unknownCode();
+  return code;
 }
 
 export function Scan(): VNode {
@@ -48,7 +56,7 @@ export function Scan(): VNode {
 export function Collect(): VNode {
   const session = useSession();
   const collected = useLoad(async () => {
-    const voucher = scanned(session) as Voucher;
+    const voucher = (await scanned(session)) as Voucher;
     // The till's screen moves on, so the code is kept until the ledger has given a result.
     const kept = `voucher.${voucher.merchant}.${voucher.reference}`;
     save(kept, location.hash);
@@ -87,7 +95,7 @@ export function Collect(): VNode {
 export function Pay(): VNode {
   const session = useSession();
   const found = useLoad(async () => {
-    const { untilMs, ...bill } = scanned(session) as Bill;
+    const { untilMs, ...bill } = (await scanned(session)) as Bill;
     const [shop, paid] = await Promise.all([session.name(bill.merchant), session.chain.billPayment(bill, session.key.address)]);
     if (!paid && untilMs < session.chain.now()) throw new Notice(t("This code has expired. Ask the cashier for a new one."));
     return {

@@ -53,6 +53,7 @@ Stream = TypedDict("Stream", {"module": int, "asset": int, "idle": list[bytes], 
 Share = TypedDict("Share", {"deposited": int, "index": int, "accrued": int})
 AssetTerms = TypedDict("AssetTerms", {"symbol": str, "cap": int | None, "freezable": bool})
 FailedAction = TypedDict("FailedAction", {"body": Body, "code": int, "height": int, "time": int})
+Freeze = TypedDict("Freeze", {"since_ms": int, "claims": int | None, "has_new_key": bool})
 Hold = TypedDict("Hold", {"module": int, "terms": HoldTerms, "expiry": int})
 AssetsAct_TransferFields = TypedDict("AssetsAct_TransferFields", {"asset": int, "outputs": list[tuple[str, int]]})
 AssetsAct_Transfer = TypedDict("AssetsAct_Transfer", {"transfer": AssetsAct_TransferFields})
@@ -77,10 +78,15 @@ AssetsAct = (
 AssetsAssetCreated = TypedDict("AssetsAssetCreated", {"asset": int})
 BillsBill = TypedDict("BillsBill", {"merchant": str, "reference": str, "units": int, "in_points": bool})
 MallConversion = TypedDict("MallConversion", {"merchant": str, "units": int, "limit": int})
+MallUnits = TypedDict("MallUnits", {"sku": str, "quantity": int})
+BillsRefund = TypedDict("BillsRefund", {"lines": list[MallUnits], "units": int | None, "restock": bool, "reference": str})
 BillsAct_PayFields = TypedDict("BillsAct_PayFields", {"bill": BillsBill, "convert": list[MallConversion], "until_ms": int})
 BillsAct_Pay = TypedDict("BillsAct_Pay", {"pay": BillsAct_PayFields})
+BillsAct_RefundFields = TypedDict("BillsAct_RefundFields", {"bill": BillsBill, "refund": BillsRefund})
+BillsAct_Refund = TypedDict("BillsAct_Refund", {"refund": BillsAct_RefundFields})
 BillsAct = (
     BillsAct_Pay
+    | BillsAct_Refund
 )
 BillsPayment = TypedDict("BillsPayment", {"merchant": str, "payer": str, "transaction": str, "at_ms": int})
 BillsEvent_Repeated = TypedDict("BillsEvent_Repeated", {"repeated": BillsPayment})
@@ -144,11 +150,20 @@ ContractsAct_SetEnabledFields = TypedDict("ContractsAct_SetEnabledFields", {"con
 ContractsAct_SetEnabled = TypedDict("ContractsAct_SetEnabled", {"set_enabled": ContractsAct_SetEnabledFields})
 ContractsAct_SetApprovedFields = TypedDict("ContractsAct_SetApprovedFields", {"contract": int, "is_approved": bool})
 ContractsAct_SetApproved = TypedDict("ContractsAct_SetApproved", {"set_approved": ContractsAct_SetApprovedFields})
+ContractsAct_StopFields = TypedDict("ContractsAct_StopFields", {"contract": int})
+ContractsAct_Stop = TypedDict("ContractsAct_Stop", {"stop": ContractsAct_StopFields})
+ContractsAct_ReturnFields = TypedDict("ContractsAct_ReturnFields", {"contract": int, "to": str, "funds": ContractsFunds})
+ContractsAct_Return = TypedDict("ContractsAct_Return", {"return": ContractsAct_ReturnFields})
+ContractsAct_ReleaseFields = TypedDict("ContractsAct_ReleaseFields", {"contract": int, "to": str, "funds": ContractsFunds})
+ContractsAct_Release = TypedDict("ContractsAct_Release", {"release": ContractsAct_ReleaseFields})
 ContractsAct = (
     ContractsAct_Deploy
     | ContractsAct_Call
     | ContractsAct_SetEnabled
     | ContractsAct_SetApproved
+    | ContractsAct_Stop
+    | ContractsAct_Return
+    | ContractsAct_Release
 )
 ContractsEvent_DeployedFields = TypedDict("ContractsEvent_DeployedFields", {"contract": int})
 ContractsEvent_Deployed = TypedDict("ContractsEvent_Deployed", {"deployed": ContractsEvent_DeployedFields})
@@ -156,10 +171,13 @@ ContractsEvent_EmittedFields = TypedDict("ContractsEvent_EmittedFields", {"contr
 ContractsEvent_Emitted = TypedDict("ContractsEvent_Emitted", {"emitted": ContractsEvent_EmittedFields})
 ContractsEvent_ReturnedFields = TypedDict("ContractsEvent_ReturnedFields", {"output": str, "work": int})
 ContractsEvent_Returned = TypedDict("ContractsEvent_Returned", {"returned": ContractsEvent_ReturnedFields})
+ContractsEvent_PaidFields = TypedDict("ContractsEvent_PaidFields", {"contract": int, "owner": str, "payer": str, "funds": ContractsFunds, "reference": str})
+ContractsEvent_Paid = TypedDict("ContractsEvent_Paid", {"paid": ContractsEvent_PaidFields})
 ContractsEvent = (
     ContractsEvent_Deployed
     | ContractsEvent_Emitted
     | ContractsEvent_Returned
+    | ContractsEvent_Paid
 )
 ContractsContract = TypedDict("ContractsContract", {"id": int, "name": str, "owner": str, "code": bytes, "methods": list[str], "load_work": int, "is_enabled": bool, "is_script": bool, "is_approved": bool})
 ContractsSlot = TypedDict("ContractsSlot", {"key": str, "value": str})
@@ -201,6 +219,8 @@ CredentialsAct_PayFields = TypedDict("CredentialsAct_PayFields", {"purpose": Cre
 CredentialsAct_Pay = TypedDict("CredentialsAct_Pay", {"pay": CredentialsAct_PayFields})
 CredentialsAct_VoteFields = TypedDict("CredentialsAct_VoteFields", {"purpose": CredentialsPurposeId, "option": int})
 CredentialsAct_Vote = TypedDict("CredentialsAct_Vote", {"vote": CredentialsAct_VoteFields})
+CredentialsAct_ReturnBudgetFields = TypedDict("CredentialsAct_ReturnBudgetFields", {"name": str})
+CredentialsAct_ReturnBudget = TypedDict("CredentialsAct_ReturnBudget", {"return_budget": CredentialsAct_ReturnBudgetFields})
 CredentialsAct = (
     CredentialsAct_Found
     | CredentialsAct_Apply
@@ -209,6 +229,7 @@ CredentialsAct = (
     | CredentialsAct_Enrol
     | CredentialsAct_Pay
     | CredentialsAct_Vote
+    | CredentialsAct_ReturnBudget
 )
 CredentialsEvent_PaidFields = TypedDict("CredentialsEvent_PaidFields", {"pseudonym": bytes})
 CredentialsEvent_Paid = TypedDict("CredentialsEvent_Paid", {"paid": CredentialsEvent_PaidFields})
@@ -453,7 +474,6 @@ MallStockChange = (
     | MallStockChange_Remove
     | MallStockChange_Set
 )
-MallUnits = TypedDict("MallUnits", {"sku": str, "quantity": int})
 MallPurchase = TypedDict("MallPurchase", {"merchant": str, "lines": list[MallUnits], "max_total": int, "min_return_days": int, "convert": list[MallConversion], "address": bytes | None, "referrer": str | None, "reference": str})
 MallStep_RejectFields = TypedDict("MallStep_RejectFields", {"reason": str})
 MallStep_Reject = TypedDict("MallStep_Reject", {"reject": MallStep_RejectFields})
@@ -509,6 +529,7 @@ MallReportPrices = TypedDict("MallReportPrices", {"market": int, "category": int
 MallDetail = (
     Literal["market", "category", "product"]
 )
+MallShopRules = TypedDict("MallShopRules", {"return_voids_coupon": bool, "only_invited_referrers": bool})
 MallAct_Open = TypedDict("MallAct_Open", {"open": MallTerms})
 MallAct_ListFields = TypedDict("MallAct_ListFields", {"merchant": str, "products": list[MallListing]})
 MallAct_List = TypedDict("MallAct_List", {"list": MallAct_ListFields})
@@ -544,6 +565,10 @@ MallAct_ShareSalesFields = TypedDict("MallAct_ShareSalesFields", {"provider": st
 MallAct_ShareSales = TypedDict("MallAct_ShareSales", {"share_sales": MallAct_ShareSalesFields})
 MallAct_BuyProviderReportFields = TypedDict("MallAct_BuyProviderReportFields", {"member": str, "provider": str, "until_ms": int, "detail": MallDetail, "limit": int})
 MallAct_BuyProviderReport = TypedDict("MallAct_BuyProviderReport", {"buy_provider_report": MallAct_BuyProviderReportFields})
+MallAct_RefundFields = TypedDict("MallAct_RefundFields", {"order": int, "refund": BillsRefund})
+MallAct_Refund = TypedDict("MallAct_Refund", {"refund": MallAct_RefundFields})
+MallAct_SetRulesFields = TypedDict("MallAct_SetRulesFields", {"merchant": str, "rules": MallShopRules})
+MallAct_SetRules = TypedDict("MallAct_SetRules", {"set_rules": MallAct_SetRulesFields})
 MallAct = (
     Literal["close", "unstake"]
     | MallAct_Open
@@ -565,6 +590,8 @@ MallAct = (
     | MallAct_OfferReports
     | MallAct_ShareSales
     | MallAct_BuyProviderReport
+    | MallAct_Refund
+    | MallAct_SetRules
 )
 MallOrderState = (
     Literal["placed", "accepted", "shipped", "received", "returning", "disputed", "closed", "returned", "rejected", "cancelled", "expired"]
@@ -579,6 +606,7 @@ MallPayout = TypedDict("MallPayout", {"proceeds": int, "fee": int, "commission":
 MallChange = TypedDict("MallChange", {"state": MallOrderState, "at_ms": int, "note": str})
 MallOrder = TypedDict("MallOrder", {"id": int, "buyer": str, "merchant": str, "state": MallOrderState, "deadline_ms": int | None, "total": int, "refunded": int, "delivery": MallDelivery | None, "referrer": str | None, "fee_bps": int, "referral_bps": int, "earn": int, "payout": MallPayout | None, "history": list[MallChange], "timer": int})
 MallLine = TypedDict("MallLine", {"sku": str, "product": int, "price": int, "quantity": int, "returning": int, "returned": int, "return_days": int, "stars": int | None, "category": int, "is_limited": bool})
+MallLateRefunds = TypedDict("MallLateRefunds", {"units": int, "quantities": list[int]})
 MallRatings = TypedDict("MallRatings", {"count": int, "stars": int})
 MallShop = TypedDict("MallShop", {"merchant": str, "is_open": bool, "stake": int, "terms": MallTerms, "ratings": MallRatings})
 MallProduct = TypedDict("MallProduct", {"id": int, "merchant": str, "details": MallDetails, "skus": list[str], "ratings": MallRatings})
@@ -794,6 +822,8 @@ ReserveAct_LiquidateFields = TypedDict("ReserveAct_LiquidateFields", {"merchant"
 ReserveAct_Liquidate = TypedDict("ReserveAct_Liquidate", {"liquidate": ReserveAct_LiquidateFields})
 ReserveAct_WriteOffFields = TypedDict("ReserveAct_WriteOffFields", {"merchant": str, "units": int, "reference": str})
 ReserveAct_WriteOff = TypedDict("ReserveAct_WriteOff", {"write_off": ReserveAct_WriteOffFields})
+ReserveAct_CancelFields = TypedDict("ReserveAct_CancelFields", {"gateway": str, "withdrawal": int})
+ReserveAct_Cancel = TypedDict("ReserveAct_Cancel", {"cancel": ReserveAct_CancelFields})
 ReserveAct = (
     ReserveAct_Open
     | ReserveAct_List
@@ -807,6 +837,7 @@ ReserveAct = (
     | ReserveAct_Move
     | ReserveAct_Liquidate
     | ReserveAct_WriteOff
+    | ReserveAct_Cancel
 )
 ReserveGateway = TypedDict("ReserveGateway", {"account": str, "id": int, "attested": int, "pending": int, "day": int, "today": int})
 ReserveWithdrawal = TypedDict("ReserveWithdrawal", {"id": int, "holder": str, "units": int, "fee": int, "reference": str, "until_ms": int})
@@ -1012,6 +1043,7 @@ LAYOUTS: dict[str, list[Any]] = {
     "Share": ["struct", {"deposited": "u64", "index": "u128", "accrued": "u128"}],
     "AssetTerms": ["struct", {"symbol": "string", "cap": ["option", "u64"], "freezable": "bool"}],
     "FailedAction": ["struct", {"body": "Body", "code": "u16", "height": "u64", "time": "u64"}],
+    "Freeze": ["struct", {"since_ms": "u64", "claims": ["option", "u32"], "has_new_key": "bool"}],
     "Hold": ["struct", {"module": "u16", "terms": "HoldTerms", "expiry": "u128"}],
     "AssetsAct": ["enum", {
         "transfer": ["struct", {"asset": "u32", "outputs": ["list", ["tuple", ["account", "u64"]]]}],
@@ -1024,8 +1056,11 @@ LAYOUTS: dict[str, list[Any]] = {
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
     "BillsBill": ["struct", {"merchant": "account", "reference": "string", "units": "u64", "in_points": "bool"}],
     "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
+    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
+    "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "BillsAct": ["enum", {
         "pay": ["struct", {"bill": "BillsBill", "convert": ["list", "MallConversion"], "until_ms": "u64"}],
+        "refund": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
     }],
     "BillsPayment": ["struct", {"merchant": "account", "payer": "account", "transaction": "id", "at_ms": "u64"}],
     "BillsEvent": ["enum", {
@@ -1061,11 +1096,15 @@ LAYOUTS: dict[str, list[Any]] = {
         "call": ["struct", {"call": "ContractsCall", "limit": "u64", "reference": "string"}],
         "set_enabled": ["struct", {"contract": "u32", "is_enabled": "bool"}],
         "set_approved": ["struct", {"contract": "u32", "is_approved": "bool"}],
+        "stop": ["struct", {"contract": "u32"}],
+        "return": ["struct", {"contract": "u32", "to": "account", "funds": "ContractsFunds"}],
+        "release": ["struct", {"contract": "u32", "to": "account", "funds": "ContractsFunds"}],
     }],
     "ContractsEvent": ["enum", {
         "deployed": ["struct", {"contract": "u32"}],
         "emitted": ["struct", {"contract": "u32", "owner": "account", "topic": "string", "text": "string"}],
         "returned": ["struct", {"output": "string", "work": "u64"}],
+        "paid": ["struct", {"contract": "u32", "owner": "account", "payer": "account", "funds": "ContractsFunds", "reference": "string"}],
     }],
     "ContractsContract": ["struct", {"id": "u32", "name": "string", "owner": "account", "code": ["fixed", 32], "methods": ["list", "string"], "load_work": "u64", "is_enabled": "bool", "is_script": "bool", "is_approved": "bool"}],
     "ContractsSlot": ["struct", {"key": "string", "value": "string"}],
@@ -1093,6 +1132,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "enrol": "CredentialsEnrol",
         "pay": ["struct", {"purpose": "CredentialsPurposeId", "asset": "u32", "units": "u64", "reference": "string"}],
         "vote": ["struct", {"purpose": "CredentialsPurposeId", "option": "u8"}],
+        "return_budget": ["struct", {"name": "string"}],
     }],
     "CredentialsEvent": ["enum", {
         "paid": ["struct", {"pseudonym": "bytes"}],
@@ -1258,7 +1298,6 @@ LAYOUTS: dict[str, list[Any]] = {
         "remove": "u32",
         "set": "u32",
     }],
-    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
     "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
     "MallStep": ["enum", {
         "accept": "unit",
@@ -1302,6 +1341,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "category": "unit",
         "product": "unit",
     }],
+    "MallShopRules": ["struct", {"return_voids_coupon": "bool", "only_invited_referrers": "bool"}],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1324,6 +1364,8 @@ LAYOUTS: dict[str, list[Any]] = {
         "offer_reports": "MallReportPrices",
         "share_sales": ["struct", {"provider": ["option", "account"]}],
         "buy_provider_report": ["struct", {"member": "account", "provider": "account", "until_ms": "u64", "detail": "MallDetail", "limit": "u64"}],
+        "refund": ["struct", {"order": "u64", "refund": "BillsRefund"}],
+        "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1346,6 +1388,7 @@ LAYOUTS: dict[str, list[Any]] = {
     "MallChange": ["struct", {"state": "MallOrderState", "at_ms": "u64", "note": "string"}],
     "MallOrder": ["struct", {"id": "u64", "buyer": "account", "merchant": "account", "state": "MallOrderState", "deadline_ms": ["option", "u64"], "total": "u64", "refunded": "u64", "delivery": ["option", "MallDelivery"], "referrer": ["option", "account"], "fee_bps": "u16", "referral_bps": "u16", "earn": "u64", "payout": ["option", "MallPayout"], "history": ["list", "MallChange"], "timer": "u128"}],
     "MallLine": ["struct", {"sku": "string", "product": "u32", "price": "u64", "quantity": "u32", "returning": "u32", "returned": "u32", "return_days": "u16", "stars": ["option", "u8"], "category": "u64", "is_limited": "bool"}],
+    "MallLateRefunds": ["struct", {"units": "u64", "quantities": ["list", "u32"]}],
     "MallRatings": ["struct", {"count": "u64", "stars": "u64"}],
     "MallShop": ["struct", {"merchant": "account", "is_open": "bool", "stake": "u64", "terms": "MallTerms", "ratings": "MallRatings"}],
     "MallProduct": ["struct", {"id": "u32", "merchant": "account", "details": "MallDetails", "skus": ["list", "string"], "ratings": "MallRatings"}],
@@ -1475,6 +1518,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "move": ["struct", {"from": "account", "to": "account", "units": "u64"}],
         "liquidate": ["struct", {"merchant": "account"}],
         "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "cancel": ["struct", {"gateway": "account", "withdrawal": "u64"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
     "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
@@ -1568,16 +1612,18 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
 
 # The module and name of each table, and the layouts of its keys and values.
 TABLES: dict[str, tuple[int, str, Any, Any]] = {
+    "ledger.retired-keys": (0, "retired-keys", ["tuple", ["account", ["fixed", 32]]], "u64"),
     "ledger.stream": (0, "stream", "unit", "Stream"),
     "ledger.shares": (0, "shares", ["fixed", 16], "Share"),
     "ledger.asset-terms": (0, "asset-terms", "u32", "AssetTerms"),
     "ledger.symbols": (0, "symbols", "string", "u32"),
     "ledger.frozen": (0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"),
     "ledger.failed-actions": (0, "failed-actions", "unit", ["list", "FailedAction"]),
+    "ledger.suspended": (0, "suspended", "unit", ["list", "account"]),
+    "ledger.freezes": (0, "freezes", "account", "Freeze"),
     "ledger.holds": (0, "holds", "position", "Hold"),
     "ledger.permits": (0, "permits", "account", "unit"),
     "ledger.predecessors": (0, "predecessors", "unit", ["list", ["fixed", 32]]),
-    "ledger.suspended": (0, "suspended", "unit", ["list", "account"]),
     "bills.payments": (23, "payments", "BillsBill", "BillsPayment"),
     "channels.peers": (18, "peers", ["fixed", 32], "ChannelsPeer"),
     "channels.outbox": (18, "outbox", "position", "ChannelsTransfer"),
@@ -1613,6 +1659,9 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "mall.orders": (17, "orders", "position", "MallOrder"),
     "mall.lines": (17, "lines", "position", ["list", "MallLine"]),
     "mall.policies": (17, "policies", "account", "MallPolicy"),
+    "mall.shop-rules": (17, "shop-rules", "account", "MallShopRules"),
+    "mall.late-refunds": (17, "late-refunds", "position", "MallLateRefunds"),
+    "mall.coupon-minimums": (17, "coupon-minimums", "position", "u64"),
     "mall.shops": (17, "shops", "account", "MallShop"),
     "mall.products": (17, "products", "position", "MallProduct"),
     "market.pairs": (15, "pairs", "u32", "MarketPair"),
@@ -1667,7 +1716,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     10: ("no_effect", "another asset has this symbol"),
     11: ("no_effect", "the proof is invalid, or was made for another transaction"),
     12: ("no_effect", "the account's allowance on this chain is too low for this transaction"),
-    13: ("no_effect", "the account is frozen, because the council has suspended its member"),
+    13: ("no_effect", "the account or the points are frozen, because the council has suspended their member"),
+    14: ("no_effect", "this account belongs to a module or a contract, and takes no plain payments"),
     16: ("no_effect", "the chain has no such module"),
     17: ("no_effect", "the payload is malformed"),
     18: ("no_effect", "a value is zero, empty or out of range"),
@@ -1695,6 +1745,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     803: ("no_effect", "only the merchant, or its staff with the necessary right, may do this"),
     804: ("daily_limit", "this exceeds the staff key's daily limit; the merchant can raise it"),
     805: ("no_effect", "this exceeds the sponsor's daily quota (members.sponsor_quota)"),
+    806: ("no_effect", "the member cannot leave with what it owes"),
     900: ("no_effect", "the merchant has not created its points"),
     901: ("no_effect", "the merchant already has its points"),
     902: ("reference_used", "the merchant has used this reference for a different entry"),
@@ -1816,6 +1867,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2201: ("no_effect", "nobody has asked to replace this account's key"),
     2300: ("no_effect", "another account has paid this bill"),
     2301: ("no_effect", "the bill has expired"),
+    2302: ("no_effect", "nobody has paid a bill with this merchant, reference and amount"),
+    2303: ("no_effect", "the refund is empty, or exceeds what is left of the payment"),
     2400: ("no_effect", "there is no such contract"),
     2401: ("no_effect", "the code is not a valid contract"),
     2402: ("no_effect", "the contract has no such method"),
@@ -1827,6 +1880,9 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2408: ("no_effect", "a voting script needs the methods `ballot` and `tally`, and must not access the ledger"),
     2409: ("no_effect", "the seats have not approved this voting script"),
     2410: ("no_effect", "the contract is not a till of the merchant whose points it awards"),
+    2411: ("no_effect", "only the contract's owner may do this"),
+    2412: ("no_effect", "only a disabled contract's funds can be paid out without its code"),
+    2413: ("no_effect", "an owner can return only what the recipient has paid to the contract, and not got back"),
     2500: ("no_effect", "the chain has no bridge to an EVM chain, or its first committee has not confirmed it"),
     2501: ("no_effect", "the bridge is paused or halted"),
     2502: ("no_effect", "the account is not on the bridge's committee"),
@@ -1853,7 +1909,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     10: ("symbol_taken", "choose another symbol"),
     11: ("bad_proof", "create the transaction again, and do not change it afterwards"),
     12: ("no_allowance", "ask a merchant for `wmall chain allowance grant`; redeeming and cashing out still work"),
-    13: ("suspended", "ask the council to resume the member, or to replace its key"),
+    13: ("suspended", "ask the council to resume the member; after a new key, only undoing works until then"),
+    14: ("module_account", "pay the person instead, or use the command for that purpose, such as `wmall contract call --pay`"),
     16: ("unknown_module", "check the chain's protocol version with `wmall chain status`"),
     17: ("malformed", "encode the action with an SDK that matches the chain's protocol"),
     18: ("out_of_bounds", "change the value that the cause names, and send it again"),
@@ -1881,6 +1938,7 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     803: ("no_right", "sign with the merchant's key; `wmall member staff ls` shows the staff's rights"),
     804: ("daily_limit", "`wmall member staff ls` shows the limit and today's use"),
     805: ("sponsor_quota", "grant less, or wait for the next UTC day"),
+    806: ("open_debt", "`wmall chain positions` lists its debts, and how to settle them"),
     900: ("no_points", "the merchant runs `wmall points create`"),
     901: ("has_points", "`wmall points show` shows them"),
     902: ("entry_conflict", "`wmall chain reference` shows its first use; choose another reference"),
@@ -2002,6 +2060,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2201: ("no_key_request", "`wmall chain recovery show` lists the requests"),
     2300: ("bill_paid", "ask the cashier whether the bill is yours"),
     2301: ("bill_expired", "ask the cashier for a new code"),
+    2302: ("bill_unpaid", "give the transaction that paid the bill"),
+    2303: ("above_payment", "refund less, or leave out the amount to refund the rest"),
     2400: ("unknown_contract", "`wmall contract ls` lists the contracts"),
     2401: ("invalid_code", "build it as `wmall contract new` does; docs/design/contracts.md lists the rules"),
     2402: ("unknown_method", "`wmall contract show` lists its methods"),
@@ -2013,6 +2073,9 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2408: ("not_script", "start from `wmall contract new --example ranked-choice`"),
     2409: ("script_not_approved", "propose the decision of `wmall contract approve`, or use the built-in vote"),
     2410: ("contract_not_till", "the merchant adds the contract's account with `wmall member staff set`"),
+    2411: ("not_contract_owner", "sign with the key of the owner that `wmall contract show` names"),
+    2412: ("contract_enabled", "the owner runs `wmall contract stop`"),
+    2413: ("above_payments", "`wmall chain positions` lists the payments; the council decides on the rest with `wmall contract release`"),
     2500: ("no_evm_bridge", "`wmall evm status` shows the state; docs/guides/evm.md has the steps"),
     2501: ("evm_paused", "wait until `wmall evm status` shows it as open"),
     2502: ("not_evm_signer", "`wmall evm status` lists the signers"),

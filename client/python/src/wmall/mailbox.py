@@ -161,6 +161,18 @@ class Mailbox:
                     return salted
         return None
 
+    def _was_signed(self, envelope: Envelope, account: str, author: str) -> bool:
+        """Whether the key could sign for the sender at the message's time, on this chain or a predecessor."""
+        signed = {"account": account, "author": author, "key": envelope["key"], "at_ms": envelope["sent_ms"]}
+        try:
+            chains = [self._client.chain_id, *self._client.query("members", "predecessors")]
+            return envelope["chain"] in chains and self._client.query("members", {"signed": signed}) is True
+        except WmallError as error:
+            # A validator of an older release does not know these queries.
+            if error.code != "refused":
+                raise
+            return False
+
     def read(self, thread: int | str | None = None) -> Iterator[Letter]:
         """Yields up to 100,000 messages of a thread or of all threads, newest first."""
 
@@ -175,7 +187,8 @@ class Mailbox:
             sender, recipient, author = (_address(same[0][name]) for name in ("from", "to", "author"))
             text = salted[_SALT:].decode(errors="replace") if salted else None
             order = same[0]["order"] or None
-            is_verified = same[0]["chain"] == self._client.chain_id and signs(sender, author, same[0]["key"])
+            is_current = same[0]["chain"] == self._client.chain_id and signs(sender, author, same[0]["key"])
+            is_verified = is_current or self._was_signed(same[0], sender, author)
             yield Letter(id.hex(), sender, recipient, author, order, same[0]["sent_ms"], text, is_verified)
 
     def disclose(self, order: int, arbiter: str) -> int:

@@ -48,24 +48,13 @@ pub(crate) const BIDS: &str = "bids";
 
 /// Returns the accounts of these modules that no key signs for, each with a name for people.
 pub fn module_accounts() -> [(AccountId, &'static str); 13] {
-    [
-        (pot(EQUITY_MODULE, UNRELEASED), "the unreleased WMALL"),
-        (pot(EQUITY_MODULE, INCOME), "the network's income"),
-        (pot(EQUITY_MODULE, DIVIDENDS), "the dividends"),
-        (treasury(), "the treasury"),
-        (pot(REWARDS_MODULE, VALIDATORS), "the validator rewards"),
-        (pot(REWARDS_MODULE, REWARDS), "the rewards"),
-        (pot(MARKET_MODULE, CLEARING), "the market"),
-        (pot(MARKET_MODULE, BUYBACK), "the buyback"),
-        (pot(GOV_MODULE, LOCKS), "the locked WMALL"),
-        (
-            pot(GOV_MODULE, PROPOSAL_DEPOSITS),
-            "the deposits of proposals",
-        ),
-        (pot(MALL_MODULE, ESCROW), "the escrow of orders"),
-        (pot(MALL_MODULE, STAKES), "the shops' stakes"),
-        (pot(MALL_MODULE, BIDS), "the bids for advertising"),
-    ]
+    let mut own = crate::modules::accounts::declared()
+        .filter(|(module, _)| (EQUITY_MODULE..=MALL_MODULE).contains(module));
+    std::array::from_fn(|_| {
+        own.next().map_or((treasury(), ""), |(module, account)| {
+            (pot(module, account.name), account.title)
+        })
+    })
 }
 
 /// Returns the treasury's account.
@@ -136,7 +125,8 @@ pub(crate) fn pay_income(
     if units == 0 || !context.is_active(Rule::Dividends) || context.get(&LISTED, &()).is_none() {
         return pay_fee(context, from, units);
     }
-    context.transfer((from, &pot(EQUITY_MODULE, INCOME)), point(context)?, units)?;
+    let income = context.payee(EQUITY_MODULE, INCOME);
+    context.transfer((from, &income), point(context)?, units)?;
     merchant.map_or(Ok(()), |merchant| {
         Request::CountFees { merchant, units }.send(context, REWARDS_MODULE)
     })

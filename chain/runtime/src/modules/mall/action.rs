@@ -2,9 +2,10 @@
 
 use super::charges::Choices;
 use super::order::OrderState;
-use super::policy::Policy;
+use super::policy::{Policy, ShopRules};
 use super::promotions::{Coupon, Markdown};
 use super::state::{Details, FileHash, Terms};
+use crate::bills::Refund;
 use crate::modules::prelude::*;
 
 pub(super) const NAME: &str = "mall";
@@ -329,6 +330,13 @@ pub enum Act {
         detail: Detail,
         #[serde(with = "Decimal")]
         limit: u64,
+    },
+    /// The shop refunds a part of an order: from its escrow, or after its closing from the sender's account.
+    Refund { order: u64, refund: Refund },
+    /// Replaces a shop's rules for coupons and referrers.
+    SetRules {
+        merchant: AccountId,
+        rules: ShopRules,
     },
 }
 

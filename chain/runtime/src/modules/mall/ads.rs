@@ -211,6 +211,14 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
             .iter()
             .try_for_each(|bid| release(context, at, &auction, bid));
     }
+    if context.is_active(Rule::Freezes) {
+        let is_frozen =
+            |bid: &mut Bid| context.is_suspended(&bid.merchant) || context.is_suspended(&bid.payer);
+        for bid in Vec::from_iter(auction.bids.extract_if(.., is_frozen)) {
+            release(context, at, &auction, &bid)?;
+        }
+    }
+
     let prices = Vec::from_iter(
         auction
             .bids

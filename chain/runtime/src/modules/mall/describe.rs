@@ -303,6 +303,15 @@ impl Action for Act {
             )
             .note("account", member),
             Self::Update { order, step } => describe_step(*order, step),
+            Self::Refund { order, refund } => {
+                refund.describe(message!("order {order}", order), in_point)
+            }
+            Self::SetRules { merchant, rules } => {
+                let term = |is_set| Part::term(if is_set { "yes" } else { "no" });
+                say!("Set the rules of {merchant}", merchant)
+                    .note("return_voids_coupon", term(rules.return_voids_coupon))
+                    .note("only_invited_referrers", term(rules.only_invited_referrers))
+            }
             Self::Bid {
                 merchant,
                 target,
@@ -342,6 +351,7 @@ impl Action for Act {
             | Self::Delist { merchant, .. }
             | Self::Stock { merchant, .. }
             | Self::Bid { merchant, .. }
+            | Self::SetRules { merchant, .. }
             | Self::SetPolicy { merchant, .. }
             | Self::SetSales { merchant, .. }
             | Self::SetServices { merchant, .. }
@@ -359,6 +369,7 @@ impl Action for Act {
             | Self::Close
             | Self::Unstake
             | Self::Update { .. }
+            | Self::Refund { .. }
             | Self::OfferReports(_) => Vec::new(),
         }
     }
@@ -382,7 +393,7 @@ impl Action for Act {
 
     fn visibility(&self) -> Option<Visibility> {
         // A step that closes an order also pays its referrer, who must not learn the buyer.
-        matches!(self, Self::Update { .. }).then_some(Visibility {
+        matches!(self, Self::Update { .. } | Self::Refund { .. }).then_some(Visibility {
             audience: Audience::Auditors,
             is_batch: true,
         })
@@ -404,11 +415,12 @@ impl Action for Act {
             | Self::Update { .. }
             | Self::Bid { .. }
             | Self::BuyReport { .. } => 0,
+            Self::Refund { .. } | Self::SetRules { .. } => 5,
             _ => 4,
         }
     }
 
     fn is_exit(&self) -> bool {
-        matches!(self, Self::Unstake)
+        matches!(self, Self::Unstake | Self::Refund { .. })
     }
 }

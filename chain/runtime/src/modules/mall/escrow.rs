@@ -1,7 +1,8 @@
 //! An order that is being changed: its state and deadline, its stock, and its payment in escrow.
 //!
 //! The default outcome of a state runs as a scheduled action, which is never retried. Nothing that it calls may
-//! therefore fail or exceed the work limit, whatever the merchant has done since the order was placed.
+//! therefore fail or exceed the work limit, whatever the merchant has done since the order was placed. Only
+//! `Fault::Suspended` is safe, because the ledger then postpones the action.
 
 use super::action::{Due, Event, NAME};
 use super::charges::Charges;
@@ -80,6 +81,13 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     fn person(&self) -> AccountId {
         self.handling.pseudonym.unwrap_or(self.order.buyer)
+    }
+
+    /// Whether a party is frozen, so that the order's deadline does not hold.
+    pub(super) fn is_paused(&self) -> bool {
+        let parties = [self.order.buyer, self.order.merchant];
+        self.context.is_active(Rule::Freezes)
+            && parties.iter().any(|party| self.context.is_suspended(party))
     }
 
     pub(super) fn save(self) {
@@ -196,7 +204,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     }
 
     /// Stops counting some `units` of each line towards the buyer's limits.
-    fn release_limits(&mut self, units: fn(&Line) -> u32) {
+    pub(super) fn release_limits(&mut self, units: fn(&Line) -> u32) {
         for line in self
             .lines
             .iter()
@@ -217,11 +225,10 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
 
     /// Finishes an order that was not shipped.
     pub(super) fn abandon(&mut self, state: OrderState, note: String) -> Outcome {
-        self.move_stock(
-            |line| line.quantity,
-            |stock, units| shift(&mut stock.reserved, &mut stock.available, units),
-        )?;
-        self.release_limits(|line| line.quantity);
+        self.move_stock(Line::kept, |stock, units| {
+            shift(&mut stock.reserved, &mut stock.available, units)
+        })?;
+        self.release_limits(Line::kept);
         let person = self.person();
         promotions::count_use(
             self.context,
@@ -230,15 +237,20 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             person,
             -1,
         )?;
-        self.refund(self.order.total)?;
+        self.refund(self.order.kept())?;
         self.enter(state, None, note);
         Ok(())
     }
 
     /// Refunds the pending return, if there is one.
     pub(super) fn refund_return(&mut self) -> Outcome {
+        self.refund_returning(self.pending_refund())
+    }
+
+    /// Pays `units` for the goods that are `returning`, and counts them as returned.
+    pub(super) fn refund_returning(&mut self, units: u64) -> Outcome {
         self.release_limits(|line| line.returning);
-        self.refund(self.charges.pending_refund(&self.lines))?;
+        self.refund(units)?;
         for line in &mut self.lines {
             line.returned = line
                 .returned
@@ -272,6 +284,13 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     pub(super) fn close(&mut self, note: String) -> Outcome {
         self.lines.iter_mut().for_each(|line| line.returning = 0);
         let kept = self.order.kept();
+        if kept > 0 && self.context.is_active(Rule::Freezes) {
+            ensure(
+                !self.context.is_suspended(&self.order.buyer),
+                Fault::Suspended,
+            )?;
+        }
+
         let Order {
             id,
             merchant,

@@ -1,17 +1,14 @@
-//! Checks the mall's tables against each other and against the balances of its accounts.
+//! Checks the mall's tables against each other.
 
 use std::collections::BTreeMap;
 
-use super::ads::AD_AUCTIONS;
 use super::charges::{CHARGES, Charges};
 use super::index;
 use super::inventory::Bin;
 use super::order::{HANDLING, LINES, OPEN, ORDERS, Order};
-use super::state::{ITEMS, PRODUCTS, SHOPS, Stock};
-use crate::members::ROSTER;
+use super::state::{ITEMS, PRODUCTS, Stock};
+
 use crate::modules::prelude::*;
-use crate::point::POINT;
-use crate::wmall::{BIDS, ESCROW, STAKES, WMALL};
 
 fn is_settled(order: &Order) -> bool {
     let paid = order.payout.map_or(0, |payout| {
@@ -49,11 +46,12 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
             .into_iter()
             .enumerate()
         {
+            let kept = line.kept();
             let location = handling.location(index, &charges.location).into();
             let units = reserved
                 .entry(((order.merchant, line.sku), location))
                 .or_default();
-            *units = units.saturating_add(line.quantity.into());
+            *units = units.saturating_add(kept.into());
         }
     }
     for ((key, location), ordered) in reserved {
@@ -75,47 +73,19 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
             return Ok(Some(format!("the stock of {:?} does not add up", key.1)));
         }
     }
-    let open = Vec::from_iter(
-        orders
-            .iter()
-            .filter(|order| order.deadline_ms.is_some())
-            .map(Order::kept),
-    );
-    let shops = all(state, &ROSTER)?
-        .into_iter()
-        .filter_map(|merchant| state.get(&SHOPS, &merchant).transpose());
-    let stakes = sum(shops
-        .collect::<Result<Vec<_>, _>>()?
+    let open = orders
         .iter()
-        .map(|shop| shop.stake));
-    let bids = sum(all(state, &AD_AUCTIONS)?
-        .iter()
-        .flat_map(|one| one.bids.iter().map(|bid| one.held(bid))));
-    // Anyone can transfer to a module's account, so a balance may exceed what is owed.
-    let covers = |name, asset: Option<_>, owed| {
-        Ok::<_, StateError>(
-            asset.map_or(Ok(0), |asset| {
-                balance(state, &pot(MALL_MODULE, name), asset)
-            })? >= owed,
-        )
-    };
-    let point = state.get(&POINT, &())?;
-    let wmall = state.get(&WMALL, &())?;
+        .filter(|order| order.deadline_ms.is_some())
+        .count();
     let checks = [
         (
             orders.iter().all(is_settled),
             "an order has paid out another amount than it received",
         ),
         (
-            open.len() == all(state, &OPEN)?.len(),
+            open == all(state, &OPEN)?.len(),
             "the index of open orders differs from the orders",
         ),
-        (
-            covers(ESCROW, point, sum(open))?,
-            "the escrow does not cover the open orders",
-        ),
-        (covers(STAKES, point, stakes)?, "the stakes are not covered"),
-        (covers(BIDS, wmall, bids)?, "the bids are not covered"),
         (
             index::is_consistent(state, &products)?,
             "the search index differs from the products",

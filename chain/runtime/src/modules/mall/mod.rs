@@ -17,10 +17,12 @@ mod order;
 mod parameters;
 mod place;
 mod policy;
+mod positions;
 mod promotions;
 mod providers;
 mod prune;
 mod query;
+mod refunds;
 mod reports;
 mod rules;
 mod shops;
@@ -45,10 +47,13 @@ pub use self::notices::OrderNotice;
 pub use self::order::{Change, Delivery, LINES, Line, ORDERS, Order, OrderState, Payout};
 pub use self::parameters::STAKE;
 pub(crate) use self::place::{MAX_CONVERSIONS, sell_all};
-pub use self::policy::{DeliveryMethod, MAX_METHODS, POLICIES, Policy, Verification};
+pub use self::policy::{
+    DeliveryMethod, MAX_METHODS, POLICIES, Policy, SHOP_RULES, ShopRules, Verification,
+};
 pub use self::promotions::{Coupon, Discount, IssuedCoupon, Markdown, Pricing, SalePrice};
 pub use self::providers::{DataProvider, ProviderReport, ReportRow};
 pub use self::query::{OrderDetails, Query, WholeOrder};
+pub use self::refunds::{COUPON_MINIMUMS, LATE_REFUNDS, LateRefunds};
 pub use self::reports::{Group, Report};
 pub use self::rules::{
     DEFAULT_RETURN_DAYS, MAX_BATCH, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE,
@@ -94,12 +99,14 @@ impl Module for Mall {
     const SINCE: u16 = 3;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&SHOPS, &PRODUCTS, &POLICIES];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
+        &[&SHOPS, &PRODUCTS, &POLICIES, &SHOP_RULES];
 
     type Act = Act;
     type Due = Due;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -192,6 +199,15 @@ impl Module for Mall {
                 let buyer = authorize(context, &member, Right::Finance)?;
                 providers::buy(context, &buyer, &provider, until_ms, detail, limit)
             }
+            Act::Refund { order, ref refund } => {
+                once(context, &refund.reference, &act.body(), |context| {
+                    refunds::refund(context, order, refund)
+                })
+            }
+            Act::SetRules { merchant, rules } => {
+                context.put(&SHOP_RULES, &managed(context, &merchant)?.account, &rules);
+                Ok(())
+            }
             Act::Update { order, step } => steps::take(context, order, step),
             Act::Bid {
                 merchant,
@@ -257,6 +273,8 @@ impl Module for Mall {
             .position_of(key)
             .or(LINES.position_of(key))
             .or(CHARGES.position_of(key))
+            .or(LATE_REFUNDS.position_of(key))
+            .or(COUPON_MINIMUMS.position_of(key))
         else {
             return Ok(Vec::new());
         };

@@ -12,8 +12,9 @@ use super::order::{
     SHOP_ORDERS, of_buyer, of_shop,
 };
 use super::parameters::{ACCEPT, FEE};
-use super::policy::Policy;
+use super::policy::{Policy, ShopRules};
 use super::promotions::{self, Pricing};
+use super::refunds::COUPON_MINIMUMS;
 use super::rules::MAX_LINES;
 use super::state::listed;
 use super::{shops, trust};
@@ -137,14 +138,21 @@ fn agreed_total(
 }
 
 /// Returns the referrer that the buyer is bound to, or else the one that the order names.
-fn referrer_of(context: &Context<'_, '_>, purchase: &Purchase) -> Option<AccountId> {
+fn referrer_of(
+    context: &Context<'_, '_>,
+    purchase: &Purchase,
+    rules: ShopRules,
+) -> Option<AccountId> {
     match context
         .is_active(Rule::Growth)
         .then(|| context.get(&REFERRERS, &context.sender))
         .flatten()
     {
-        Some(bound) => (bound != purchase.merchant).then_some(bound),
-        None => purchase.referrer,
+        // An invitation from before protocol 5 can name an account that takes no payments.
+        Some(bound) => {
+            (bound != purchase.merchant && context.check_account(&bound).is_ok()).then_some(bound)
+        }
+        None => purchase.referrer.filter(|_| !rules.only_invited_referrers),
     }
 }
 
@@ -153,7 +161,8 @@ pub(super) fn place(
     purchase: Purchase,
     choices: Choices,
 ) -> Outcome {
-    let referrer = referrer_of(context, &purchase);
+    let rules = ShopRules::of(context, &purchase.merchant);
+    let referrer = referrer_of(context, &purchase, rules);
     let Purchase {
         merchant,
         lines,
@@ -206,7 +215,7 @@ pub(super) fn place(
     let handling = Handling {
         pseudonym: (person != buyer).then_some(person),
         second_level: second_level
-            .filter(|account| *account != buyer)
+            .filter(|account| *account != buyer && context.check_account(account).is_ok())
             .zip(Some(policy.second_level_bps)),
         services: (0..)
             .zip(&pricings)
@@ -257,6 +266,15 @@ pub(super) fn place(
     };
     if context.is_active(Rule::Customers) {
         trust::placed(context, member.id, &order, &charges, person);
+    }
+    if rules.return_voids_coupon
+        && let Some(issued) = promotions::find(context, member.id, &charges.coupon)?
+    {
+        context.put(
+            &COUPON_MINIMUMS,
+            &Position(id.into()),
+            &issued.coupon.min_total,
+        );
     }
     if handling != Handling::default() {
         context.put(&HANDLING, &Position(id.into()), &handling);

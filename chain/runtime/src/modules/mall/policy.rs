@@ -9,6 +9,30 @@ use crate::point::MAX_AMOUNT;
 
 /// The policy of each shop that has set one.
 pub const POLICIES: Table<AccountId, Policy> = Table::new(MALL_MODULE, "policies");
+/// The rules of each shop that has set them. Needs protocol 5.
+pub const SHOP_RULES: Table<AccountId, ShopRules> = Table::new(MALL_MODULE, "shop-rules");
+
+/// A shop's choices about coupons and referrers. An order keeps what applied when it was placed.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(default)]
+pub struct ShopRules {
+    /// Whether an order loses its discount when a return takes its goods below the coupon's minimum.
+    pub return_voids_coupon: bool,
+    /// Whether only a referrer whose invitation the buyer has accepted earns a commission.
+    pub only_invited_referrers: bool,
+}
+
+impl ShopRules {
+    pub(super) fn of(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
+        let stored = context
+            .is_active(Rule::ShopRules)
+            .then(|| context.get(&SHOP_RULES, merchant));
+        stored.flatten().unwrap_or_default()
+    }
+}
+
 /// Maximum number of a shop's delivery methods, and of its named locations.
 pub const MAX_METHODS: usize = 16;
 const MAX_NAME: usize = 64;

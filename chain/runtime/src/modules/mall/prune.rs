@@ -6,6 +6,7 @@ use super::order::{
     HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale, of_shop,
 };
 use super::parameters::RETENTION;
+use super::refunds::{COUPON_MINIMUMS, LATE_REFUNDS};
 use super::trust;
 use crate::members;
 use crate::modules::prelude::*;
@@ -49,6 +50,10 @@ pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     context.delete(&LINES, &at);
     context.delete(&CHARGES, &at);
     context.delete(&HANDLING, &at);
+    if context.is_active(Rule::ShopRules) {
+        context.delete(&LATE_REFUNDS, &at);
+        context.delete(&COUPON_MINIMUMS, &at);
+    }
     trust::pruned(context, shop, order.buyer)?;
     context.delete(&PURCHASES, &of_buyer(&order.buyer, id));
     context.delete(&SHOP_ORDERS, &of_shop(shop, id));

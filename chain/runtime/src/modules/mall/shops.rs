@@ -8,7 +8,7 @@ use crate::members::{self, MEMBERS, Member};
 use crate::modules::prelude::*;
 use crate::point::point;
 use crate::points::program;
-use crate::settlement::{DEPOSITS, check_standing, obstacle};
+use crate::settlement::{DEPOSITS, check_covered, check_standing, obstacle};
 use crate::wmall::{STAKES, pay_income};
 
 pub(super) fn load(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Shop> {
@@ -102,11 +102,15 @@ pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
 pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
     let shop = load(context, &context.sender)?;
     let member = members::member(context, &context.sender)?;
-    member.check_not_suspended()?;
+    member.check_not_frozen(context)?;
     ensure(
         context.scan(&OPEN, positions(member.id, 0), 1).is_empty(),
         Error::OpenOrders,
     )?;
+    if context.is_active(Rule::SettleBeforeLeaving) {
+        check_covered(context, &member)?;
+    }
+
     let pot = context.pot(STAKES);
     pay(context, &pot, &shop.merchant, point(context)?, shop.stake)?;
     context.put(
@@ -130,6 +134,10 @@ pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, unit
         units <= shop.stake,
         "the penalty exceeds the shop's stake",
     )?;
+    if units > 0 && context.is_active(Rule::Freezes) {
+        ensure(!context.is_suspended(merchant), Fault::Suspended)?;
+    }
+
     context.put(
         &SHOPS,
         merchant,

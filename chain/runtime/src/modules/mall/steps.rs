@@ -3,6 +3,7 @@
 use super::action::{Step, Units};
 use super::error::Error;
 use super::escrow::{Escrow, shift};
+use super::order::Line;
 use super::order::OrderState::{
     self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped,
 };
@@ -81,6 +82,7 @@ fn next_steps(state: OrderState) -> &'static str {
 
 impl Escrow<'_, '_, '_> {
     fn authorize(&mut self, step: &Step) -> Outcome {
+        let is_paused = self.is_paused();
         let context = &mut *self.context;
         let order = &self.order;
         let sender = context.sender;
@@ -105,7 +107,17 @@ impl Escrow<'_, '_, '_> {
         let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
         let is_known =
             context.is_active(Rule::RefundsWithoutReturn) || !is_refund || order.state == Returning;
-        let Some(party) = step.party(order.state).filter(|_| is_known) else {
+        // The new key of a frozen buyer can still cancel what a thief has ordered.
+        let is_undo = is_paused
+            && *step == Step::Cancel
+            && order.state == Accepted
+            && context.is_suspended(&order.buyer);
+        let party = if is_undo {
+            Some(Party::Buyer)
+        } else {
+            step.party(order.state)
+        };
+        let Some(party) = party.filter(|_| is_known) else {
             return Err(context.reject(
                 Error::WrongState.into(),
                 format!(
@@ -136,9 +148,10 @@ impl Escrow<'_, '_, '_> {
             ));
         }
         // The default outcome can wait behind other scheduled actions, but the deadline still holds.
-        if order
-            .deadline_ms
-            .is_some_and(|at_ms| at_ms <= context.time.0)
+        if !is_paused
+            && order
+                .deadline_ms
+                .is_some_and(|at_ms| at_ms <= context.time.0)
         {
             Err(Error::WrongState.into())
         } else {
@@ -214,7 +227,7 @@ impl Escrow<'_, '_, '_> {
         );
         require(self.context, refund.max(penalty) <= kept, &rule)?;
         shops::penalise(self.context, &self.order.merchant, penalty)?;
-        let disputed = Some(self.charges.pending_refund(&self.lines))
+        let disputed = Some(self.pending_refund())
             .filter(|units| *units > 0)
             .unwrap_or(kept);
         let loser = match refund {
@@ -297,10 +310,9 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
         Step::Reject { .. } => escrow.abandon(OrderState::Rejected, note)?,
         Step::Cancel => escrow.abandon(OrderState::Cancelled, note)?,
         Step::Ship { .. } => {
-            escrow.move_stock(
-                |line| line.quantity,
-                |stock, units| shift(&mut stock.reserved, &mut stock.sold, units),
-            )?;
+            escrow.move_stock(Line::kept, |stock, units| {
+                shift(&mut stock.reserved, &mut stock.sold, units)
+            })?;
             escrow.wait(Shipped, &DELIVERY, note);
         }
         Step::Receive => escrow.receive(),
@@ -325,7 +337,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
                     .iter_mut()
                     .for_each(|line| line.returning = line.kept());
             }
-            let value = escrow.charges.pending_refund(&escrow.lines);
+            let value = escrow.pending_refund();
             members::spend(escrow.context, &escrow.order.merchant, value)?;
             if restock {
                 escrow.move_stock(
@@ -341,6 +353,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
         } => escrow
             .rule(refund, penalty)
             .and_then(|()| escrow.close(note))?,
+        Step::Close if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Step::Close => escrow.close(note)?,
         Step::Rate { sku, stars } => escrow.rate(&sku, stars)?,
     }
@@ -353,6 +366,7 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
     let mut escrow = Escrow::load(context, order, |_| Ok(()))?;
     match escrow.order.state {
         Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
+        Shipped | Received | Disputed if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Shipped => escrow.receive(),
         // A frozen shop could not object, so an arbiter gets the chance.
         Returning if escrow.context.is_suspended(&escrow.order.merchant) => {

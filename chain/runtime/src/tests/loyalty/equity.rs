@@ -3,10 +3,12 @@
 mod administration;
 mod association;
 mod income;
+mod lifecycle;
 mod mall;
 mod model;
 mod parameters;
 mod protocol_4;
+mod protocol_5;
 mod trading;
 
 use wmall_rbft::{Ed25519Signer, Signer};

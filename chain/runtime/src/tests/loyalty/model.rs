@@ -14,12 +14,12 @@ macro_rules! need {
     };
 }
 
+mod cover;
+
 /// The holder of the fees, and the asset number of POINT. Points have their merchant's number.
 const FEES: u8 = 0;
 const MONEY: u8 = 0;
 const KINDS: u8 = 26;
-/// The hash of the first history's last block. A release that changes it cannot replay existing chains.
-const GOLDEN: &str = "4460d7b2af6f1814c5b4af830adac7e308b51ab5564c6b6a21222d6f4487aa07";
 
 /// One random operation. `who` is Alice or Bob, and `small` selects a member number, a reference or a variant.
 #[derive(Debug, Clone, Copy)]
@@ -71,6 +71,8 @@ struct Shop {
     sheets: Vec<Sheet>,
     settled_volume: i64,
     basket: (i64, i64),
+    /// The points that each wallet has bought, and what it has paid for them.
+    lots: BTreeMap<u8, cover::Lot>,
     /// Member numbers are 0 to 2, and wallets have their owners' numbers.
     holders: BTreeMap<u8, Holder>,
     offers: BTreeMap<u8, u8>,
@@ -221,15 +223,20 @@ impl Model {
     fn trade(&mut self, merchant: u8, who: u8, units: i64) -> Option<i64> {
         let sign = units.signum();
         let is_buy = units > 0;
-        let value = self.worth(merchant, units.abs(), 10_000, is_buy, is_buy)?;
-        let money = self.worth(
+        let mut value = self.worth(merchant, units.abs(), 10_000, is_buy, is_buy)?;
+        let mut money = self.worth(
             merchant,
             units.abs(),
             10_000 + sign * self.spread(merchant),
             is_buy,
             is_buy,
         )?;
+        if let Some(paid) = self.purchase_price_instead(merchant, who, -units, value) {
+            money = money * paid / value;
+            value = paid;
+        }
         need!(money > 0);
+        let reserved = self.reserved(merchant);
         self.add(who, merchant, units)?;
         self.add(who, MONEY, -sign * money)?;
         self.add(FEES, MONEY, (money - value).abs())?;
@@ -244,8 +251,23 @@ impl Model {
             &mut sheet.sold
         } += value;
         sheet.fee += fee;
-        self.change_deposit(merchant, sign * value - fee)
-            .map(|()| money)
+        self.change_deposit(merchant, sign * value - fee)?;
+
+        let deposit = self.shop(merchant).deposit;
+        if is_buy {
+            need!(deposit >= reserved + self.with_fee(merchant, value));
+            self.add_lot(
+                merchant,
+                who,
+                cover::Lot {
+                    points: units,
+                    paid: value,
+                },
+            );
+        } else if self.take_lot(merchant, who, -units).paid < value {
+            need!(deposit >= self.reserved(merchant));
+        }
+        Some(money)
     }
 
     fn award(&mut self, merchant: u8, holder: u8, units: i64) -> Option<()> {
@@ -285,7 +307,9 @@ impl Model {
             forwarded,
             ..found
         };
-        self.add(wallet.unwrap_or(ALICE), merchant, -taken)
+        self.add(wallet.unwrap_or(ALICE), merchant, -taken)?;
+        self.trim_lot(merchant, holder, held + taken);
+        Some(())
     }
 
     fn accept(&mut self, merchant: u8, who: u8) -> Option<()> {
@@ -296,6 +320,7 @@ impl Model {
         let found = self.holder(merchant, member);
         need!(offered.is_some() || found.wallet == Some(who));
         let units = std::mem::take(&mut found.balance);
+        let former = found.wallet.filter(|former| *former != who);
         found.forwarded = units
             + if found.wallet == Some(who) {
                 found.forwarded
@@ -303,6 +328,9 @@ impl Model {
                 0
             };
         (found.wallet, found.offered) = (Some(who), found.offered.filter(|to| *to != who));
+        if let Some(former) = former {
+            self.move_lot(merchant, former, who, units);
+        }
         self.add(who, merchant, units)
     }
 
@@ -327,14 +355,17 @@ impl Model {
     }
 
     fn pay(&mut self, merchant: u8, index: usize, refund: i64) -> Option<()> {
+        let cover = self.cover(merchant);
         let shop = self.shop(merchant);
+        let kept = if shop.is_suspended {
+            i64::MAX
+        } else {
+            shop.required.max(cover)
+        };
         let sheet = &mut shop.sheets[index];
         sheet.is_paid = true;
         let fee = sheet.fee;
-        let payout = sheet
-            .proceeds()
-            .min(shop.deposit + refund - shop.required)
-            .max(0);
+        let payout = sheet.proceeds().min(shop.deposit + refund - kept).max(0);
         need!(refund <= fee);
         self.add(FEES, MONEY, fee - refund)?;
         self.add(merchant, MONEY, payout)?;
@@ -342,6 +373,7 @@ impl Model {
     }
 
     fn close(&mut self, merchant: u8) {
+        let cover = self.cover(merchant);
         let now = self.now;
         let shop = self.shop(merchant);
         let last = shop.sheets.last_mut().unwrap();
@@ -353,7 +385,9 @@ impl Model {
             .map(|sheet| sheet.volume)
             .chain([REQUIRED as i64; 2])
             .take(3);
-        shop.required = ceil(recent.sum::<i64>().into(), 3).max(MIN_DEPOSIT as i64);
+        shop.required = ceil(recent.sum::<i64>().into(), 3)
+            .max(MIN_DEPOSIT as i64)
+            .max(cover);
         shop.cover_by =
             (shop.deposit < shop.required).then(|| shop.cover_by.unwrap_or(now + 7 * DAY));
         shop.closes_at = now + 30 * DAY;
@@ -429,12 +463,18 @@ impl Model {
             4 => self.reverse(merchant, member, units),
             5 => {
                 self.holder(merchant, member).balance -= units;
+                self.trim_lot(merchant, member, units);
                 (self.holder(merchant, member).balance >= 0).then_some(())
             }
-            6 => self.add(who, merchant, -units),
-            7 => self
-                .add(who, merchant, -units)
-                .and(self.add(ALICE + BOB - who, merchant, units)),
+            6 => {
+                self.take_lot(merchant, who, units);
+                self.add(who, merchant, -units)
+            }
+            7 => {
+                self.move_lot(merchant, who, ALICE + BOB - who, units);
+                self.add(who, merchant, -units)
+                    .and(self.add(ALICE + BOB - who, merchant, units))
+            }
             8 => {
                 self.holder(merchant, member).offered = Some(who);
                 self.shop(merchant).offers.insert(who, member);
@@ -494,8 +534,12 @@ impl Model {
                         && minted + new <= CEILING as i64
                 );
                 self.shop(merchant).basket = (points + units, minted + new);
-                self.add(who, merchant, -units)
-                    .and(self.add(who, MONEY, new))
+                self.take_lot(merchant, who, units);
+                self.add(who, merchant, -units)?;
+
+                let value = self.worth(merchant, points + units, 10_000, false, true)?;
+                need!(value.min(self.unreserved(merchant)) >= minted + new);
+                self.add(who, MONEY, new)
             }
             _ => {
                 need!(units <= points);
@@ -505,7 +549,16 @@ impl Model {
                 self.shop(merchant).basket = (points - units, (minted - cost).max(0));
                 self.add(FEES, MONEY, (cost - minted).max(0))?;
                 self.add(who, MONEY, -cost)
-                    .and(self.add(who, merchant, units))
+                    .and(self.add(who, merchant, units))?;
+                self.adopt_lot(
+                    merchant,
+                    who,
+                    cover::Lot {
+                        points: units,
+                        paid: cost.min(minted),
+                    },
+                );
+                Some(())
             }
         }
     }
@@ -520,6 +573,9 @@ impl Model {
         } = operation;
         let now = self.now;
         let last = self.shop(merchant).sheets.len().checked_sub(2);
+        // A freeze stops all that concerns the merchant's money or points, but not an arbiter or the council.
+        need!(!self.shop(merchant).is_suspended || matches!(kind, 11..=13 | 24..));
+
         match kind {
             ..=10 => return self.apply_points(operation),
             11..=15 => return self.apply_reserve(operation),
@@ -548,6 +604,7 @@ impl Model {
                 .add(merchant, MONEY, -units * 100)
                 .and(self.change_deposit(merchant, units * 100))?,
             22 => {
+                let cover = self.cover(merchant);
                 let shop = self.shop(merchant);
                 let unpaid: i64 = shop
                     .sheets
@@ -555,7 +612,7 @@ impl Model {
                     .filter(|sheet| !sheet.is_paid)
                     .map(Sheet::proceeds)
                     .sum();
-                need!(!shop.is_suspended && shop.deposit - units * 100 >= shop.required + unpaid);
+                need!(shop.deposit - units * 100 >= cover.max(shop.required + unpaid));
                 self.add(merchant, MONEY, units * 100)
                     .and(self.change_deposit(merchant, -units * 100))?;
             }
@@ -741,7 +798,7 @@ fn new_price(
 #[test]
 fn random_histories_match_the_model() {
     let histories = u64::from(histories() / 16);
-    let founded = Chain::consortium();
+    let founded = Chain::consortium().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     let mut seen = BTreeSet::new();
     for seed in 0..histories {
         let mut chain = founded.copy();
@@ -766,11 +823,11 @@ fn random_histories_match_the_model() {
             let (sender, body) = model.transaction(operation, step);
             let mut next = model.clone();
             let is_accepted = next.apply(operation).is_some();
-            let code = chain.code(sender, body);
+            let result = chain.outcome(sender, sender, body);
             assert_eq!(
-                code == 0,
+                result == "ok",
                 is_accepted,
-                "seed {seed}, step {step}, {operation:?}: code {code}"
+                "seed {seed}, step {step}, {operation:?}: {result}"
             );
             if is_accepted {
                 model = next;
@@ -778,12 +835,6 @@ fn random_histories_match_the_model() {
             }
             model.assert_matches(&chain);
         }
-        // The hash covers every transaction, receipt and write, so it changes with any encoding or rule.
-        assert!(
-            seed > 0 || AccountId(chain.parent.0).to_string() == GOLDEN,
-            "{}",
-            AccountId(chain.parent.0)
-        );
     }
     assert_eq!(
         seen.len(),

@@ -214,6 +214,21 @@ pub(crate) enum ChainCommand {
     /// Let accounts without a permit use a restricted chain.
     #[command(subcommand)]
     Allowance(super::allowance::AllowanceCommand),
+    /// List what an account holds and owes apart from its balances, as one validator reports it.
+    #[command(after_help = "wmall chain positions shop.key")]
+    Positions {
+        /// Address, id or key file of the account.
+        #[arg(value_parser = parse_account)]
+        account: AccountOf,
+    },
+    /// Take the next step of one of your positions, such as cancelling an order or withdrawing a stake.
+    #[command(after_help = "wmall chain close 3f9c0a51d27be8460c15a7d9e2b4f683 --key shop.key")]
+    Close {
+        /// Id of the step, from `wmall chain positions`.
+        id: String,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
     /// Cancel your scheduled transfer before it is due.
     #[command(after_help = "wmall chain cancel $TX --key alice.key")]
     Cancel {
@@ -258,6 +273,12 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Export { height, dir } => export::export(&chain, height, &dir).await,
         ChainCommand::Recovery(command) => super::recovery::run(context, &chain, command).await,
         ChainCommand::Allowance(command) => super::allowance::run(context, &chain, command).await,
+        ChainCommand::Positions { account } => {
+            super::positions::list(context, &chain, id_of(account)?).await
+        }
+        ChainCommand::Close { id, execute } => {
+            super::positions::close(context, &chain, &id, &execute).await
+        }
         ChainCommand::Cancel { id, execute } => {
             payment::cancel(context, &chain, id, &execute).await
         }

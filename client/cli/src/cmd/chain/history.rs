@@ -201,6 +201,10 @@ pub(crate) struct Statement {
     asset: u32,
     height: u64,
     changes: Vec<BalanceChange>,
+    /// The balance before the first change, in units, as a decimal string.
+    opening_text: String,
+    /// What the account holds and owes of the asset in the modules now. It is one validator's report.
+    positions: Vec<wmall_chain_runtime::OpenPosition>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -267,26 +271,41 @@ pub(crate) async fn statement(
     asset: AssetId,
 ) -> Outcome {
     let (changes, height) = chain.statement(&account, asset).await?;
+    let opening = match changes.first() {
+        Some(first) => first.before,
+        None => chain.opening_balance(&account, asset).await?,
+    };
+
+    // A validator of an older release reports no positions.
+    let mut open = chain.positions(&account).await.unwrap_or_default();
+    open.positions.retain(|position| position.asset == asset);
+    let foot = match open.positions.is_empty() {
+        true => String::new(),
+        false => format!("\n\n{}", super::positions::describe(chain, &open).await),
+    };
+
     let changes = changes.iter().map(BalanceChange::new).collect();
     let statement = Statement {
         account: account.into(),
         asset: asset.0,
         height,
         changes,
+        opening_text: opening.to_string(),
+        positions: open.positions,
     };
     let labels = Labels::of(chain, [asset]).await;
     context.format.print(&statement, |statement| {
         let name = labels.name(asset);
         let height = statement.height;
-        let head =
-            format!("{name}, complete as of block {height}; --asset selects another asset\n\n");
-        let heads = ["time", "transaction", "from or to", "change", "balance"];
+        let opening = labels.show(asset, opening);
+let head = format!("{name}, complete as of block {height}; --asset selects another asset\nopening balance: {opening}\n\n");
+let heads = ["time", "transaction", "from or to", "change", "balance"];
         head + &table(
             &heads,
             statement
                 .changes
                 .iter()
                 .map(|change| change.row(|units| labels.show(asset, units))),
-        )
+        ) + &foot
     })
 }

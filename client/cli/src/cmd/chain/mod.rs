@@ -14,6 +14,7 @@ pub(crate) mod hold;
 pub(crate) mod init;
 pub(crate) mod key;
 pub(crate) mod payment;
+pub(crate) mod positions;
 pub(crate) mod prelude;
 pub(crate) mod receipt;
 mod recovery;

@@ -155,12 +155,26 @@ pub(crate) async fn cancel(
 ) -> Outcome {
     use wmall_chain_runtime::assets::Act::{self, Cancel, Schedule};
     let sent = chain.transaction_status(id).await?.transaction;
-    let Some(Schedule { at_ms, .. }) = sent.and_then(|sent| Act::of(&sent.unsigned.body)) else {
+    let due_ms = match sent.and_then(|sent| Act::of(&sent.unsigned.body)) {
+        Some(Schedule { at_ms, .. }) => Some(at_ms),
+        Some(_) => None,
+        // The state knows a transfer whose transaction is in a predecessor, or no longer indexed.
+        None => super::positions::closing_actions(chain, args)
+            .await
+            .into_iter()
+            .flatten()
+            .find_map(|action| match Act::of(&action.body()) {
+                Some(Cancel { transaction, at_ms }) if transaction.0 == id.0 => Some(at_ms),
+                _ => None,
+            }),
+    };
+
+    let Some(at_ms) = due_ms else {
         return Err(Failure::check(
             "not_found",
             format!("transaction {id} is not a final scheduled transfer"),
         )
-        .hint("`wmall chain history` lists your transactions"));
+        .hint("`wmall chain positions` lists your scheduled transfers"));
     };
     transaction::execute(
         context,

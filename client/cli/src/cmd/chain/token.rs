@@ -6,7 +6,7 @@ use crate::cmd::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Role {
-    /// Blocks, assets, rates and coverage.
+    /// Blocks, assets, rates and coverage. Sessions of anonymous credentials can share such a token.
     Visitor,
     /// Also the account given with --account.
     Holder,

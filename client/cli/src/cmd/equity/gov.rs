@@ -321,7 +321,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             execute,
         } => (
             Act::ProposePoll {
-                motion: motion.motion(chain)?,
+                motion: motion.motion(chain).await?,
                 script,
                 options: option,
             },
@@ -340,7 +340,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         ),
         GovCommand::Propose {
             motion, execute, ..
-        } => (Act::Propose(motion.motion(chain)?), execute),
+        } => (Act::Propose(motion.motion(chain).await?), execute),
         GovCommand::Vote {
             proposal,
             choice,

@@ -46,16 +46,17 @@ pub(crate) struct Shown {
 }
 
 impl MotionArgs {
-    pub(super) fn motion(self, chain: &ChainClient) -> Outcome<Motion> {
+    pub(super) async fn motion(self, chain: &ChainClient) -> Outcome<Motion> {
         let decisions = self
             .decisions
             .iter()
             .map(|file| read_draft(chain, file).map(|draft| draft.unsigned.body));
-        match Motion::new(
-            &self.title,
-            &self.text,
-            decisions.collect::<Result<_, _>>()?,
-        ) {
+        let decisions: Vec<_> = decisions.collect::<Result<_, _>>()?;
+        for decision in &decisions {
+            crate::cmd::chain::council::check_upgrade(chain, decision).await?;
+        }
+
+        match Motion::new(&self.title, &self.text, decisions) {
             Ok(motion) if self.seats => Ok(Motion {
                 electorate: Electorate::Seats,
                 ..motion

@@ -116,6 +116,30 @@ pub(crate) enum ContractCommand {
         /// The key to show.
         name: Option<String>,
     },
+    /// As its owner, stop all calls of a contract. Only the council can enable it again.
+    #[command(after_help = "wmall contract stop 1 --key shop.key")]
+    Stop {
+        /// Id of the contract.
+        contract: u32,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As its owner, give a payer its money back from a stopped contract.
+    #[command(after_help = "wmall contract return 1 $ACCOUNT --amount 5.00 --key shop.key")]
+    Return {
+        #[command(flatten)]
+        payout: PayoutArgs,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Draft a decision that pays any account from a stopped contract.
+    #[command(after_help = "wmall contract release 1 $ACCOUNT --amount 5.00 --out decision.bin")]
+    Release {
+        #[command(flatten)]
+        payout: PayoutArgs,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
     /// Draft a decision that stops all calls of a contract. Its state and its funds stay.
     #[command(after_help = "wmall contract disable 1 --out decision.bin")]
     Disable(DecisionArgs),
@@ -132,6 +156,31 @@ pub(crate) struct ShownContract {
     address: String,
     /// The amount of `--asset` that it has.
     balance: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PayoutArgs {
+    /// Id of the contract.
+    contract: u32,
+    /// Address or id of the receiving account.
+    to: Recipient,
+    /// Amount to pay, such as 2.50.
+    #[arg(long)]
+    amount: String,
+    /// Symbol or id of the asset to pay.
+    #[arg(long, default_value = "POINT")]
+    asset: AssetOf,
+}
+
+impl PayoutArgs {
+    async fn resolve(self, chain: &ChainClient) -> Outcome<(u32, AccountId, Funds)> {
+        let info = self.asset.info(chain).await?;
+        let funds = Funds {
+            asset: info.id,
+            units: parse_amount(&self.amount, info.asset.decimals)?,
+        };
+        Ok((self.contract, self.to.checked(chain).await?, funds))
+    }
 }
 
 impl CallArgs {
@@ -324,6 +373,53 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             Listing::new(context.format, &["id", "name", "state", "owner"])
                 .by_id(fetch, |one: &Contract| one.id.into(), row)
                 .await
+        }
+        ContractCommand::Stop {
+            contract,
+            execute: args,
+        } => {
+            execute(
+                context,
+                &context.chain()?,
+                Act::Stop { contract }.body(),
+                &args,
+            )
+            .await
+        }
+        ContractCommand::Return {
+            payout,
+            execute: args,
+        } => {
+            let chain = &context.chain()?;
+            let (contract, to, funds) = payout.resolve(chain).await?;
+            execute(
+                context,
+                chain,
+                Act::Return {
+                    contract,
+                    to,
+                    funds,
+                }
+                .body(),
+                &args,
+            )
+            .await
+        }
+        ContractCommand::Release { payout, out } => {
+            let chain = &context.chain()?;
+            let (contract, to, funds) = payout.resolve(chain).await?;
+            propose(
+                context,
+                chain,
+                Act::Release {
+                    contract,
+                    to,
+                    funds,
+                }
+                .body(),
+                &out,
+            )
+            .await
         }
         ContractCommand::Disable(DecisionArgs {
             contract,

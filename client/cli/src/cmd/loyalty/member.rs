@@ -135,14 +135,26 @@ pub(crate) enum StaffCommand {
 
 const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
 
-fn row(member: &Member) -> Vec<String> {
+/// Returns the frozen accounts. A member that is revoked can be frozen too.
+async fn frozen(chain: &ChainClient) -> Outcome<Vec<AccountId>> {
+    Ok(chain
+        .query_if_known("members", json!("frozen"))
+        .await?
+        .unwrap_or_default())
+}
+
+fn row(member: &Member, frozen: &[AccountId]) -> Vec<String> {
+    let status = match member.status {
+        Status::Revoked if frozen.contains(&member.account) => "revoked, frozen".into(),
+        status => name_of(status),
+    };
     let name = printable(&member.name);
     let roles = Vec::from_iter(member.roles.iter().map(name_of));
     vec![
         member.id.to_string(),
         name,
         roles.join(","),
-        name_of(member.status),
+        status,
         member.account.address(),
     ]
 }
@@ -184,14 +196,16 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
                     .query_as("members", json!({ "members": { "from": from } }))
                     .await?)
             };
+            let frozen = frozen(chain).await?;
             return Listing::new(context.format, COLUMNS)
-                .by_id(fetch, |one: &Member| one.id.into(), row)
+                .by_id(fetch, |one: &Member| one.id.into(), |one| row(one, &frozen))
                 .await;
         }
         MemberCommand::Show { member } => {
             let member = chain.member(&member.account(chain).await?).await?;
+            let frozen = frozen(chain).await?;
             return context.format.print(&member, |member| {
-                fields(COLUMNS.iter().copied().zip(row(member)))
+                fields(COLUMNS.iter().copied().zip(row(member, &frozen)))
             });
         }
         MemberCommand::Staff(command) => return staff(context, chain, command).await,
@@ -247,9 +261,17 @@ async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) ->
         }
         StaffCommand::Ls { merchant } => {
             let merchant = merchant.account(chain).await?;
-            let all: Vec<Staff> = chain
-                .query_as("members", json!({ "staff": merchant }))
-                .await?;
+            let all: Vec<Staff> = match chain
+                .query_if_known("members", json!({ "all_staff": merchant }))
+                .await?
+            {
+                Some(all) => all,
+                None => {
+                    chain
+                        .query_as("members", json!({ "staff": merchant }))
+                        .await?
+                }
+            };
             let has_till = all.iter().any(|staff| staff.right == Right::Till);
             let decimals = if has_till {
                 chain.points(&merchant).await?.decimals

@@ -1,5 +1,6 @@
 //! The commands of the points protocol: `member`, `points`, `reserve`, `exchange` and `settlement`.
 
+mod bill;
 pub(crate) mod connector;
 pub(crate) mod customers;
 pub(crate) mod exchange;

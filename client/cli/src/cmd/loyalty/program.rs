@@ -74,6 +74,11 @@ pub(crate) enum PointsCommand {
         after_help = "wmall points rotate-secret members.txt --key shop.key -O member-2.secret"
     )]
     RotateSecret(super::secret::RotateArgs),
+    /// Refund a bill that a customer has paid at a till, or a part of it, in what was paid.
+    #[command(
+        after_help = "wmall points refund-bill till-1-0042 --total 4.50 --amount 1.20 --reference cold-tea --key shop.key"
+    )]
+    RefundBill(super::bill::RefundBillArgs),
 }
 
 /// A price in POINT per point.
@@ -330,6 +335,9 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
                 &args,
             )
             .await
+        }
+        PointsCommand::RefundBill(args) => {
+            super::bill::refund(context, &context.chain()?, args).await
         }
         PointsCommand::RotateSecret(args) => {
             super::secret::rotate(context, &context.chain()?, args).await

@@ -99,6 +99,17 @@ pub(crate) enum ReserveCommand {
         #[command(flatten)]
         execute: ExecuteArgs,
     },
+    /// With the new key of a suspended member, cancel a withdrawal that the old key has asked for.
+    #[command(after_help = "wmall reserve cancel gateway.key 1 --key shop.key")]
+    Cancel {
+        /// Address or key file of the gateway.
+        #[arg(value_parser = parse_account)]
+        gateway: AccountOf,
+        /// Id of the withdrawal.
+        withdrawal: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
     /// Deposit points in the basket, for new POINT.
     #[command(after_help = "wmall reserve mint --key alice.key TEA --points 1000")]
     Mint {
@@ -236,6 +247,42 @@ fn describe(backing: &Backing, labels: &Labels) -> String {
     )
 }
 
+/// The backing of POINT, with the part that no holder can withdraw now.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownBacking {
+    #[serde(flatten)]
+    backing: Backing,
+    /// The gateways that hold money but are suspended, are revoked or have lost their role.
+    unreachable: Vec<Gateway>,
+}
+
+async fn show(context: &Context, chain: &ChainClient) -> Outcome {
+    let backing = chain.backing().await?;
+    let unreachable = chain
+        .query_if_known("reserve", json!("unreachable"))
+        .await?
+        .unwrap_or_default();
+    let labels = Labels::of(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
+
+    context.format.print(
+        &ShownBacking {
+            backing,
+            unreachable,
+        },
+        |shown| {
+            let warning = |gateway: &Gateway| {
+                format!(
+                    "\n\n{} POINT are out of reach: the gateway {} may not pay out",
+                    point(gateway.attested),
+                    gateway.account.address()
+                )
+            };
+            describe(&shown.backing, &labels)
+                + &String::from_iter(shown.unreachable.iter().map(warning))
+        },
+    )
+}
+
 async fn withdrawals(
     context: &Context,
     chain: &ChainClient,
@@ -285,12 +332,7 @@ pub(crate) async fn run(
 ) -> Outcome {
     let (act, args) = match command {
         ReserveCommand::Show => {
-            let backing = chain.backing().await?;
-            let labels =
-                Labels::of(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
-            return context
-                .format
-                .print(&backing, |backing| describe(backing, &labels));
+            return show(context, chain).await;
         }
         ReserveCommand::Open { symbol, out } => {
             return propose(context, chain, Act::Open { symbol }.body(), &out).await;
@@ -424,6 +466,17 @@ pub(crate) async fn run(
             withdrawal,
             execute,
         } => (Act::Decline { withdrawal }, execute),
+        ReserveCommand::Cancel {
+            gateway,
+            withdrawal,
+            execute,
+        } => (
+            Act::Cancel {
+                gateway: id_of(gateway)?,
+                withdrawal,
+            },
+            execute,
+        ),
         ReserveCommand::Mint { merchant, trade } => {
             return trade.run(context, chain, merchant, Trade::Mint).await;
         }

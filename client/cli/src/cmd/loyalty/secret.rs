@@ -18,13 +18,17 @@ pub(crate) struct RotateArgs {
     /// File to create for the new secret. Give the same file again to continue, or to move further numbers.
     #[arg(short = 'O', long, value_name = "FILE")]
     out: PathBuf,
+    /// Go on without the old secret. A line can then be NUMBER,REFERENCE: the card of that sale moves to the number.
+    #[arg(long, conflicts_with = "member_secret")]
+    lost_secret: bool,
     #[command(flatten)]
     secret: SecretArgs,
     #[command(flatten)]
     sign: SignArgs,
 }
 
-fn read_numbers(file: &Path) -> Outcome<BTreeSet<String>> {
+/// Reads the member numbers. Where a line `has_references`, the number comes with that of one of its sales.
+fn read_numbers(file: &Path, has_references: bool) -> Outcome<BTreeSet<(String, Option<String>)>> {
     let text = wmall_runtime::text::read(file)
         .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
     let lines = text
@@ -33,16 +37,43 @@ fn read_numbers(file: &Path) -> Outcome<BTreeSet<String>> {
         .filter(|line| !line.is_empty());
     lines
         .map(|line| {
-            parse_member(line).map_err(|why| {
+            let (number, reference) = match line.split_once(',').filter(|_| has_references) {
+                Some((number, reference)) => {
+                    (number, Some(reference.trim().trim_matches('"').to_owned()))
+                }
+                None => (line, None),
+            };
+            let number = parse_member(number.trim().trim_matches('"')).map_err(|why| {
                 Failure::usage(format!("{line:?}: {why}")).hint("write one member number per line")
-            })
+            })?;
+            Ok((number, reference.filter(|reference| !reference.is_empty())))
         })
         .collect()
 }
 
+/// Returns the card on which a sale was booked. Its id is public, so this needs no secret.
+async fn card_of_sale(
+    chain: &ChainClient,
+    merchant: &AccountId,
+    reference: &str,
+) -> Outcome<MemberId> {
+    match chain
+        .till_entry(merchant, reference)
+        .await?
+        .map(|sale| sale.customer)
+    {
+        Some(Customer::Member(id)) => Ok(id),
+        _ => Err(Failure::check(
+            "not_found",
+            format!("no sale to a member number has the reference {reference:?}"),
+        )
+        .hint("copy the reference from the customer's receipt; nothing was changed")),
+    }
+}
+
 pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateArgs) -> Outcome {
     let key = load(&args.sign.key)?;
-    let numbers = read_numbers(&args.members)?;
+    let numbers = read_numbers(&args.members, args.lost_secret)?;
     let program = chain.points(&key.account()).await?;
     let failed = |error: &dyn std::error::Error| {
         Failure::local("cannot use the file of the new secret", error)
@@ -51,18 +82,36 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         true => MemberSecret::load(&args.out).map_err(|error| failed(&error))?,
         false => MemberSecret::of(&KeyFile::generate().map_err(|error| failed(&error))?),
     };
+    let has_cards = unlisted(chain, &key.account(), std::iter::empty())
+        .await?
+        .is_some();
     let old = match args.secret.given(Some(&key))? {
-        Some(old) if new.fingerprint() == program.fingerprint => old,
-        _ => args.secret.checked(&program, Some(&key))?,
+        _ if args.lost_secret => None,
+        Some(old) if new.fingerprint() == program.fingerprint => Some(old),
+        _ if !has_cards => args.secret.checked(&program, Some(&key)).ok(),
+        _ => Some(args.secret.checked(&program, Some(&key)).map_err(|wrong| {
+            wrong.hint(
+                "pass the current secret as --member-secret or, if it is lost, add --lost-secret",
+            )
+        })?),
     };
-    if old.fingerprint() == new.fingerprint() {
+    if old
+        .as_ref()
+        .is_some_and(|old| old.fingerprint() == new.fingerprint())
+    {
         return Err(Failure::usage("-O names the current secret").hint("choose a new file"));
     }
-    let moves = Vec::from_iter(
-        numbers
-            .iter()
-            .map(|number| (old.exact_member(number), new.exact_member(number))),
-    );
+
+    let mut moves = Vec::new();
+    for (number, reference) in &numbers {
+        let from = match (&old, reference) {
+            (Some(old), _) => old.exact_member(number),
+            (None, Some(reference)) => card_of_sale(chain, &key.account(), reference).await?,
+            (None, None) => continue,
+        };
+        moves.push((from, new.exact_member(number)));
+    }
+
     if !args.out.exists() {
         new.save(&args.out).map_err(|error| failed(&error))?;
     }
@@ -81,7 +130,31 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
             )
             .await?;
     }
-    check_all_moved(chain, &key.account(), moves.iter().map(|(_, id)| *id)).await?;
+
+    let listed = BTreeSet::from_iter(numbers.iter().map(|(number, _)| number));
+    let rest = unlisted(
+        chain,
+        &key.account(),
+        listed.into_iter().map(|number| new.exact_member(number)),
+    )
+    .await?;
+    if old.is_none() {
+        let rest = rest.map(|rest| format!(". {rest}; add a sale of each such customer to the file, and run the same command again"));
+        context.confirm(format!(
+            "moved {} cards; pass {} as --member-secret from now on{}",
+            moves.len(),
+            args.out.display(),
+            rest.unwrap_or_default()
+        ));
+        return Ok(());
+    }
+    if let Some(why) = rest {
+        return Err(Failure::check("not_found", why).hint(
+"the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
+             during the command can also cause this",
+));
+    }
+
     context.confirm(format!(
         "moved {} member numbers; pass {} as --member-secret from now on. Keep the old secret: you need it to move a number that the \
          file lacks",
@@ -91,12 +164,12 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     Ok(())
 }
 
-/// Fails if the cards of `moved` have less than the merchant's member numbers have in all.
-async fn check_all_moved(
+/// Describes what the merchant's member numbers have beyond the cards of `moved`, if there is anything.
+async fn unlisted(
     chain: &ChainClient,
     merchant: &AccountId,
     moved: impl Iterator<Item = MemberId>,
-) -> Outcome {
+) -> Outcome<Option<String>> {
     let program = chain.points(merchant).await?;
     let mut held = program.held;
     let mut rest = chain
@@ -131,15 +204,11 @@ async fn check_all_moved(
         .filter(|(units, ..)| *units > 0)
         .map(|(units, decimals, what)| format!("{} {what}", show_amount(units, decimals))),
     );
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let why = format!(
-        "{} are under member numbers that the file does not list",
-        missing.join(" and ")
-    );
-    Err(Failure::check("not_found", why).hint(
-        "the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
-         during the command can also cause this",
-    ))
+
+    Ok((!missing.is_empty()).then(|| {
+        format!(
+            "{} are under member numbers that the file does not list",
+            missing.join(" and ")
+        )
+    }))
 }

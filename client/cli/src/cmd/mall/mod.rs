@@ -8,7 +8,7 @@ pub(crate) mod data;
 mod inventory;
 pub(crate) mod message;
 pub(crate) mod order;
-mod policy;
+pub(crate) mod policy;
 mod promotions;
 mod providers;
 pub(crate) mod reports;

@@ -1,6 +1,7 @@
 //! `wmall order`: the steps of an order, its listings, and its delivery address.
 
 use wmall_chain_api::AddressSecret;
+use wmall_chain_runtime::bills::Refund;
 use wmall_chain_runtime::mall::{
     Act, Fulfilment, Line, Order, OrderDetails, OrderNotice, PAGE_SIZE, Query, Step, Units,
 };
@@ -112,15 +113,26 @@ pub(crate) enum OrderCommand {
         )]
         reason: String,
     },
-    /// As the merchant, refund a return, and put its units back in stock.
-    #[command(after_help = "wmall order refund 7 --key shop.key")]
+    /// As the merchant, refund a return, some goods or an amount. Refunded goods go back in stock.
+    ///
+    /// After an order has closed, the refund comes from the account that sends it.
+    #[command(after_help = "wmall order refund 7 MUG=1 --reference broken-mug --key shop.key")]
     Refund {
         #[command(flatten)]
         args: StepArgs,
+        /// The goods to refund. [default: those of the buyer's return]
+        #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_units, conflicts_with = "all")]
+        lines: Vec<Units>,
+        /// POINT to refund, instead of the price of the goods.
+        #[arg(long, value_parser = parse_point, conflicts_with = "all")]
+        amount: Option<u64>,
+        /// Your own id for a refund of goods or of an amount. It counts once, so running the command again is safe.
+        #[arg(long, value_name = "TEXT")]
+        reference: Option<String>,
         /// Leave the stock unchanged, because the goods cannot be sold again.
         #[arg(long)]
         no_restock: bool,
-        /// Refund the whole order in any open state, also without a return.
+        /// Refund all that is left of the order, also without a return.
         #[arg(long)]
         all: bool,
     },
@@ -442,6 +454,36 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Throug
     Ok(())
 }
 
+/// Returns the action for `order refund`. The steps of an order also work before protocol 5.
+async fn refund_action(
+    chain: &ChainClient,
+    order: u64,
+    refund: Refund,
+    is_all: bool,
+) -> Outcome<Act> {
+    let restock = refund.restock;
+    let is_part = !refund.lines.is_empty() || refund.units.is_some();
+    let is_closed = async || {
+        Ok::<_, Failure>(
+            chain.protocol().await? >= 5
+                && chain.mall_order(order).await?.order.deadline_ms.is_none(),
+        )
+    };
+
+    Ok(match is_all {
+        _ if is_part => Act::Refund { order, refund },
+        true if !refund.reference.is_empty() || is_closed().await? => Act::Refund { order, refund },
+        true => Act::Update {
+            order,
+            step: Step::RefundAll { restock },
+        },
+        false => Act::Update {
+            order,
+            step: Step::Refund { restock },
+        },
+    })
+}
+
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCommand) -> Outcome {
     let (args, step) = match command {
         OrderCommand::Place(args) => return place(context, chain, *args).await,
@@ -506,22 +548,21 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
         OrderCommand::Keep(args) => (args, Step::WithdrawReturn),
         OrderCommand::Refund {
             args,
+            lines,
+            amount,
+            reference,
             no_restock,
-            all: true,
-        } => (
-            args,
-            Step::RefundAll {
+            all,
+        } => {
+            let refund = Refund {
+                lines,
+                units: amount,
                 restock: !no_restock,
-            },
-        ),
-        OrderCommand::Refund {
-            args, no_restock, ..
-        } => (
-            args,
-            Step::Refund {
-                restock: !no_restock,
-            },
-        ),
+                reference: reference.unwrap_or_default(),
+            };
+            let act = refund_action(chain, args.order, refund, all).await?;
+            return execute(context, chain, act.body(), &args.execute).await;
+        }
         OrderCommand::Dispute { args, reason } => (args, Step::Dispute { reason }),
         OrderCommand::Rule {
             args,

@@ -2,6 +2,7 @@
 
 use wmall_chain_runtime::credentials::PurposeId;
 use wmall_chain_runtime::mall::{Act, DeliveryMethod, Policy, Verification};
+use wmall_chain_runtime::mall::{SHOP_RULES, ShopRules};
 
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
@@ -72,6 +73,22 @@ pub(crate) enum PolicyCommand {
         #[command(flatten)]
         acting: Acting,
     },
+    /// Choose how returns affect coupons, and which referrers earn a commission. It applies to later orders.
+    #[command(after_help = "wmall mall policy rules --return-voids-coupon true --key shop.key")]
+    Rules {
+        /// An order loses its discount when a return takes its goods below the coupon's minimum.
+        #[arg(
+            long,
+            value_name = "BOOL",
+            required_unless_present = "only_invited_referrers"
+        )]
+        return_voids_coupon: Option<bool>,
+        /// Only a referrer whose invitation the buyer has accepted earns a commission.
+        #[arg(long, value_name = "BOOL")]
+        only_invited_referrers: Option<bool>,
+        #[command(flatten)]
+        acting: Acting,
+    },
     /// Pass a part of each commission on to the account that invited the referrer.
     #[command(after_help = "wmall mall policy second-level 20 --key shop.key")]
     SecondLevel {
@@ -91,8 +108,31 @@ pub(super) fn place(location: &str) -> String {
     }
 }
 
+async fn rules(chain: &ChainClient, merchant: &AccountId) -> Outcome<ShopRules> {
+    if chain.protocol().await? < 5 {
+        return Ok(ShopRules::default());
+    }
+
+    Ok(chain
+        .table_entry(&SHOP_RULES, merchant)
+        .await?
+        .unwrap_or_default())
+}
+
+/// A shop's policy with its rules.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownPolicy {
+    #[serde(flatten)]
+    policy: Policy,
+    #[serde(flatten)]
+    rules: ShopRules,
+}
+
 async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
-    let policy = chain.shop_policy(&merchant.account(chain).await?).await?;
+    let merchant = merchant.account(chain).await?;
+    let policy = chain.shop_policy(&merchant).await?;
+    let rules = rules(chain, &merchant).await?;
+
     let mut buyers = "anyone".to_string();
     if let Some(Verification {
         purpose,
@@ -120,15 +160,37 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         );
     }
     context.format.print(
-        &policy,
-        |Policy {
-             methods,
-             locations,
-             second_level_bps,
-             ..
+        &ShownPolicy { policy, rules },
+        |ShownPolicy {
+             policy:
+                 Policy {
+                     methods,
+                     locations,
+                     second_level_bps,
+                     ..
+                 },
+             rules,
          }| {
             let head = fields([
                 ("buyers", buyers),
+                (
+                    "referrers",
+                    if rules.only_invited_referrers {
+                        "only invited ones earn"
+                    } else {
+                        "any earns"
+                    }
+                    .into(),
+                ),
+                (
+                    "coupons",
+                    if rules.return_voids_coupon {
+                        "void if a return goes below the minimum"
+                    } else {
+                        "stay after a return"
+                    }
+                    .into(),
+                ),
                 (
                     "locations",
                     Vec::from_iter(
@@ -176,9 +238,29 @@ fn remove_from<T>(all: &mut Vec<T>, is_it: impl Fn(&T) -> bool) -> Outcome {
 }
 
 pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyCommand) -> Outcome {
-    use PolicyCommand::{Delivery, Location, SecondLevel, Show, Verify};
+    use PolicyCommand::{Delivery, Location, Rules, SecondLevel, Show, Verify};
     let acting = match &command {
         Show { merchant } => return show(context, chain, merchant).await,
+        Rules {
+            return_voids_coupon,
+            only_invited_referrers,
+            acting,
+        } => {
+            let merchant = acting.merchant(chain).await?;
+            let known = rules(chain, &merchant).await?;
+            let rules = ShopRules {
+                return_voids_coupon: return_voids_coupon.unwrap_or(known.return_voids_coupon),
+                only_invited_referrers: only_invited_referrers
+                    .unwrap_or(known.only_invited_referrers),
+            };
+            return execute(
+                context,
+                chain,
+                Act::SetRules { merchant, rules }.body(),
+                &acting.execute,
+            )
+            .await;
+        }
         Delivery { acting, .. }
         | Location { acting, .. }
         | Verify { acting, .. }
@@ -258,7 +340,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
             }
         }
         SecondLevel { percent, .. } => policy.second_level_bps = percent,
-        Show { .. } | Location { .. } => {}
+        Show { .. } | Rules { .. } | Location { .. } => {}
     }
     execute(
         context,

@@ -109,6 +109,14 @@ pub(crate) enum CredentialCommand {
         after_help = "wmall credential open menu --issuer $ACCOUNT --require level=gold --option tea --option noodles --key shop.key"
     )]
     Open(OpenArgs),
+    /// Take back what is left of the budget of one of your purposes. The purpose stays open.
+    #[command(after_help = "wmall credential return-budget menu --key shop.key")]
+    ReturnBudget {
+        /// Name of the purpose.
+        name: String,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
     /// Prove your attributes, and make a fresh key the session of your pseudonym until the week ends.
     #[command(
         after_help = "wmall credential enrol $ACCOUNT menu --credential alice.credential --key session.key"
@@ -354,11 +362,28 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
     )
 }
 
-pub(crate) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: CredentialCommand,
-) -> Outcome {
+/// Returns the client for a command. A session proves its key, so that a visitor's token is enough.
+fn client_for(context: &Context, command: &CredentialCommand) -> Outcome<ChainClient> {
+    let chain = context.chain()?;
+    let session = match command {
+        CredentialCommand::Enrol { execute, .. }
+        | CredentialCommand::Vote { execute, .. }
+        | CredentialCommand::Pay {
+            payment: MoveArgs { execute, .. },
+            ..
+        } => execute.key().ok(),
+        _ => None,
+    };
+
+    // A draft needs no key file.
+    Ok(match session {
+        Some(key) => chain.with_session(&key),
+        None => chain,
+    })
+}
+
+pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcome {
+    let chain = &client_for(context, &command)?;
     let (body, args) = match command {
         CredentialCommand::Issuer {
             attributes,
@@ -430,6 +455,9 @@ pub(crate) async fn run(
         }
         CredentialCommand::Fetch { issuer, out, sign } => {
             return fetch(context, chain, id_of(issuer)?, &sign.key, &out).await;
+        }
+        CredentialCommand::ReturnBudget { name, execute } => {
+            (Act::ReturnBudget { name }.body(), execute)
         }
         CredentialCommand::Open(args) => return open(context, chain, args).await,
         CredentialCommand::Enrol {

@@ -119,7 +119,14 @@ pub(crate) async fn overview(
 
 pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
     let program = program(visit, &merchant)?;
-    let all: Vec<Staff> = visit.query("members", json!({ "staff": merchant })).await?;
+    let all: Vec<Staff> = match visit
+        .query("members", json!({ "all_staff": merchant }))
+        .await
+    {
+        Ok(all) => all,
+        // A validator of an older release knows only this query.
+        Err(_) => visit.query("members", json!({ "staff": merchant })).await?,
+    };
     let rows = all.iter().map(|staff| {
         let amount = |units| {
             if staff.right == Right::Till {

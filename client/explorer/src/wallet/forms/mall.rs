@@ -59,9 +59,9 @@ async fn order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
     find(form.visit, form.hidden("order")?).await
 }
 
-fn update(form: &mut Dialog<'_>, details: &OrderDetails, step: mall::Step) -> Step {
+async fn update(form: &mut Dialog<'_>, details: &OrderDetails, step: mall::Step) -> Step {
     let order = &details.order;
-    let returning = details.charges().pending_refund(&details.lines);
+    let returning = form.visit.site.chain.pending_refund(details).await?;
     form.facts.extend(
         order
             .deadline_ms
@@ -218,7 +218,7 @@ async fn confirm(
 ) -> Step {
     let order = order(form).await?;
     let [] = form.ask(title, about, [])?;
-    update(form, &order, step)
+    update(form, &order, step).await
 }
 
 pub(super) async fn accept_order(form: &mut Dialog<'_>) -> Step {
@@ -245,6 +245,7 @@ pub(super) async fn ship_order(form: &mut Dialog<'_>) -> Step {
             tracking: tracking.text().into(),
         },
     )
+    .await
 }
 
 pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
@@ -261,6 +262,7 @@ pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
             reason: reason.text().into(),
         },
     )
+    .await
 }
 
 pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> Step {
@@ -339,6 +341,7 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
             reason: reason.text().into(),
         },
     )
+    .await
 }
 
 pub(super) async fn release_payment(form: &mut Dialog<'_>) -> Step {
@@ -358,6 +361,7 @@ pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> Step {
             reason: reason.text().into(),
         },
     )
+    .await
 }
 
 pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
@@ -379,6 +383,7 @@ pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
             reason: reason.text().into(),
         },
     )
+    .await
 }
 
 pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
@@ -405,6 +410,7 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
             stars: stars.get()?,
         },
     )
+    .await
 }
 
 pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
@@ -674,7 +680,7 @@ async fn refund(form: &mut Dialog<'_>, title: &'static str, step: fn(bool) -> ma
         "",
         [Field::select("restock", "Returned goods", options)],
     )?;
-    update(form, &order, step(restock.get()?))
+    update(form, &order, step(restock.get()?)).await
 }
 
 pub(super) async fn refund_return(form: &mut Dialog<'_>) -> Step {

@@ -2,6 +2,7 @@
 
 mod action;
 mod error;
+mod positions;
 
 use wmall_ledger::MAX_NAME;
 
@@ -33,6 +34,7 @@ impl Module for Assets {
     type Due = (AssetId, AccountId, u64);
     type Event = AssetCreated;
     type Query = NoQuery;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -86,7 +88,8 @@ impl Module for Assets {
                     return Err(context.reject(Code::OutOfBounds, reason).into());
                 }
                 context.check_account(&to)?;
-                context.transfer((&sender, &scheduled()), asset, units)?;
+                let waiting = context.payee(ASSETS_MODULE, SCHEDULED);
+                context.transfer((&sender, &waiting), asset, units)?;
                 begin_escrow(
                     context,
                     asset,
@@ -104,9 +107,11 @@ impl Module for Assets {
                 }
             }
             Act::Cancel { transaction, at_ms } => {
+                // A freeze postpones the transfer.
+                let is_in_time = context.time.0 < at_ms || context.is_active(Rule::Freezes);
                 let due = context
                     .cancel_named(Priority::User, Time(at_ms), &(sender, transaction))
-                    .filter(|_| context.time.0 < at_ms);
+                    .filter(|_| is_in_time);
                 let (asset, _, units): Self::Due = decoded(&due.ok_or(Error::NotScheduled)?)?;
                 end_escrow(
                     context,
@@ -117,7 +122,7 @@ impl Module for Assets {
                         until_ms: at_ms,
                     },
                 )?;
-                Self::run_due((asset, sender, units), context)?;
+                release(context, asset, sender, units)?;
             }
         }
         Ok(())
@@ -125,13 +130,21 @@ impl Module for Assets {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         let (asset, to, units) = due;
-        let to = if crate::members::is_frozen(context, &context.sender) {
-            context.sender
-        } else {
-            to
-        };
-        let pot = context.pot(SCHEDULED);
-        context.transfer((&pot, &to), asset, units)?;
-        move_cover(context, asset, context.sender, Some(to), units)
+        if context.is_active(Rule::Freezes) {
+            ensure(!context.is_suspended(&context.sender), Fault::Suspended)?;
+        }
+        release(context, asset, to, units)
     }
+}
+
+/// Pays out a scheduled transfer. Before protocol 5, that of a frozen sender returns to the sender.
+fn release(context: &mut Context<'_, '_>, asset: AssetId, to: AccountId, units: u64) -> Outcome {
+    let to = if crate::members::is_frozen(context, &context.sender) {
+        context.sender
+    } else {
+        to
+    };
+    let pot = context.pot(SCHEDULED);
+    context.transfer((&pot, &to), asset, units)?;
+    move_cover(context, asset, context.sender, Some(to), units)
 }

@@ -78,3 +78,9 @@ pub(super) fn change_members(
     }
     Ok(context.change_seats(keys)?)
 }
+
+pub(super) fn mark_accounts(context: &mut Context<'_, '_>) -> Result<(), Fault> {
+    crate::modules::accounts::declared().try_for_each(|(module, account)| {
+        context.mark_account(module, account.name, account.intake)
+    })
+}

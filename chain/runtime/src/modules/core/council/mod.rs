@@ -34,9 +34,11 @@ impl Module for Council {
 
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&wmall_ledger::PREDECESSORS];
     type Act = Act;
-    type Due = NoDue;
+    /// Marks the accounts of the modules.
+    type Due = ();
     type Event = ();
     type Query = Query;
+    type Positions = NoPositions;
     type Section = Section;
 
     /// Permits the accounts that the section lists, and those that the rest of the genesis names.
@@ -45,6 +47,12 @@ impl Module for Council {
         genesis: &Genesis,
         launch: &mut Launch<'_>,
     ) -> Result<(), BadGenesis> {
+        if Rule::ModuleAccounts.is_active(launch.protocol()) {
+            launch.run(COUNCIL_MODULE, |context| {
+                execute::mark_accounts(context).map_err(|fault| fault.to_string())
+            })?;
+        }
+
         let members = genesis.council.keys.iter().map(AccountId::of);
         let of_assets = genesis.assets.iter().flat_map(|asset| {
             asset
@@ -65,6 +73,14 @@ impl Module for Council {
                         .map_err(|fault| fault.to_string())
                 })
             })
+    }
+
+    fn migration(from: u16) -> Option<Vec<u8>> {
+        (from == 4).then(Vec::new)
+    }
+
+    fn run_due((): (), context: &mut Context<'_, '_>) -> Outcome {
+        Ok(execute::mark_accounts(context)?)
     }
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

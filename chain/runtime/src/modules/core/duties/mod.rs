@@ -27,6 +27,7 @@ impl Module for Duties {
     type Due = NoDue;
     type Event = Equivocation;
     type Query = NoQuery;
+    type Positions = NoPositions;
     type Section = NoSection;
 
     fn is_duty(unsigned: &Unsigned) -> bool {

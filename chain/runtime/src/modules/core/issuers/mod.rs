@@ -53,6 +53,7 @@ impl Module for Issuers {
     type Due = NoDue;
     type Event = Event;
     type Query = Query;
+    type Positions = NoPositions;
     type Section = Section;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

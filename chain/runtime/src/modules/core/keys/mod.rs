@@ -16,6 +16,7 @@ impl Module for Keys {
     type Due = NoDue;
     type Event = ();
     type Query = NoQuery;
+    type Positions = NoPositions;
     type Section = NoSection;
 
     fn run(SetKeys { keys, threshold }: SetKeys, context: &mut Context<'_, '_>) -> Outcome {

@@ -22,4 +22,8 @@ errors! {
     SponsorQuota = 805, "sponsor_quota",
         "this exceeds the sponsor's daily quota (members.sponsor_quota)",
         "grant less, or wait for the next UTC day";
+    OpenDebt = 806, "open_debt",
+        "the member cannot leave with what it owes",
+        "`wmall chain positions` lists its debts, and how to settle them",
+        { amount: Part, debt: Message } => "the member cannot leave while it owes {amount}: {debt}";
 }

@@ -4,11 +4,13 @@ use wmall_ledger::PERMITS;
 
 use super::action::{Event, NAME};
 use super::error::Error;
+use super::freezes;
 use super::parameters::SPONSOR_QUOTA;
 use super::state::{
-    GRANTS, IDLE_STAFF, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER,
-    Right, Role, SPONSORED, STAFF, Staff, Status,
+    DISMISSED, GRANTS, IDLE_STAFF, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member,
+    ROSTER, Right, Role, SPONSORED, STAFF, Staff, Status,
 };
+use crate::framework::positions::first_debt;
 use crate::modules::prelude::*;
 
 pub(crate) fn member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
@@ -45,7 +47,7 @@ pub(crate) fn authorize(
             .staff(context, &sender)
             .is_some_and(|staff| staff.right == right);
     if may && sender != *merchant && context.is_active(Rule::Suspensions) {
-        member.check_not_suspended()?;
+        member.check_not_frozen(context)?;
     }
     if may {
         Ok(member)
@@ -107,6 +109,10 @@ fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome
 /// Freezes the account of a suspended member, and starts the claim period of a revoked one.
 fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let now_ms = context.time.0;
+    // A successor can skip protocol 4.
+    if context.is_active(Rule::Freezes) && member.status == Status::Suspended {
+        return freezes::freeze(context, &member.account, false);
+    }
     if member.status == Status::Revoked {
         context.put(&LEFT_MS, &member.account, &now_ms);
         // A frozen key stays frozen.
@@ -116,18 +122,21 @@ fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     Ok(context.set_suspended(&member.account, member.status == Status::Suspended)?)
 }
 
-/// A step that applies the rules of protocol 4 to the existing members.
+/// A step that applies the rules of protocol 4 or 5 to the existing members.
 #[derive(Encode, Decode)]
 pub(crate) enum Migration {
     /// A page of members, from this id on.
     Members { from: u32 },
     /// The staff of one suspended member.
     Staff(AccountId),
+    /// The freezes of a page of members, from this id on.
+    Freezes { from: u32 },
 }
 
 pub(super) fn migrate(context: &mut Context<'_, '_>, step: Migration) -> Outcome {
     let from = match step {
         Migration::Members { from } => from,
+        Migration::Freezes { from } => return migrate_freezes(context, from),
         Migration::Staff(account) => {
             return update_staff_permits(context, &member(context, &account)?);
         }
@@ -148,6 +157,17 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, step: Migration) -> Outcome
         }
         enforce_status(context, &member)
     })
+}
+
+fn migrate_freezes(context: &mut Context<'_, '_>, from: u32) -> Outcome {
+    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
+    if page.len() == PAGE {
+        let from = from.saturating_add(PAGE as u32);
+        context.schedule_system(context.time, encode(&Migration::Freezes { from }));
+    }
+
+    page.iter()
+        .try_for_each(|(_, account)| freezes::adopt(context, &member(context, account)?))
 }
 
 pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units: u32) -> Outcome {
@@ -176,10 +196,7 @@ fn has_idle_staff(context: &Context<'_, '_>, member: &Member) -> bool {
 
 /// Takes the permits of a suspended member's staff, and returns them when the suspension ends.
 fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
-    let change = match (
-        member.status == Status::Suspended,
-        has_idle_staff(context, member),
-    ) {
+    let change = match (member.is_frozen(context), has_idle_staff(context, member)) {
         (true, false) => {
             context.put(&IDLE_STAFF, &member.account, &true);
             release_permit
@@ -198,7 +215,9 @@ fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outco
 
 fn save(context: &mut Context<'_, '_>, member: Member) -> Outcome {
     if context.is_active(Rule::Suspensions) {
-        enforce_status(context, &member)?;
+        if !context.is_active(Rule::Freezes) {
+            enforce_status(context, &member)?;
+        }
         update_staff_permits(context, &member)?;
     }
     context.put(&MEMBERS, &member.account, &member);
@@ -233,6 +252,11 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
         context.put(&LAST_ID, &(), &member.id);
         context.put(&ROSTER, &Position(member.id.into()), &member.account);
     }
+
+    if context.is_active(Rule::Freezes) {
+        context.delete(&LEFT_MS, &member.account);
+        member.status = freezes::status(context, &member.account, false);
+    }
     save(context, member)
 }
 
@@ -250,7 +274,44 @@ pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
         .collect()
 }
 
+fn already_revoked(context: &mut Context<'_, '_>) -> Failure {
+    context.reject(
+        Error::MemberNotActive.into(),
+        "the member is revoked; only a new admission changes that",
+    )
+}
+
+fn revoke_rights(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
+    for (_, staff) in context.scan(&STAFF, positions(member.id, 0), MAX_STAFF) {
+        dismiss(context, member, staff.account)?;
+    }
+    release_permit(context, &member.account)
+}
+
 pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
+    if !context.is_active(Rule::Freezes) {
+        return replace_status(context, member, status);
+    }
+
+    let account = member.account;
+    let had_left = member.status == Status::Revoked;
+    match status {
+        Status::Suspended => freezes::freeze(context, &account, false)?,
+        Status::Active if member.is_frozen(context) => freezes::unfreeze(context, &account)?,
+        _ if had_left => return Err(already_revoked(context)),
+        Status::Active => {}
+        Status::Revoked => {
+            revoke_rights(context, &member)?;
+            context.put(&LEFT_MS, &account, &{ context.time.0 });
+        }
+    }
+
+    let status = freezes::status(context, &account, had_left || status == Status::Revoked);
+    save(context, Member { status, ..member })
+}
+
+/// Before protocol 5, a suspension takes the place of the membership.
+fn replace_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
     if member.status == Status::Revoked
         && status == Status::Suspended
         && context.is_active(Rule::Suspensions)
@@ -258,18 +319,29 @@ pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: 
         // Otherwise a thief could escape the freeze by leaving.
         grant_permit(context, &member.account)?;
     } else if member.status == Status::Revoked {
-        return Err(context.reject(
-            Error::MemberNotActive.into(),
-            "the member is revoked; only a new admission changes that",
-        ));
+        return Err(already_revoked(context));
     }
+
     if status == Status::Revoked {
-        for (_, staff) in context.scan(&STAFF, positions(member.id, 0), MAX_STAFF) {
-            dismiss(context, &member, staff.account)?;
-        }
-        release_permit(context, &member.account)?;
+        revoke_rights(context, &member)?;
     }
     save(context, Member { status, ..member })
+}
+
+pub(super) fn leave(context: &mut Context<'_, '_>) -> Outcome {
+    let member = member(context, &context.sender)?;
+    member.check_not_frozen(context)?;
+
+    if context.is_active(Rule::SettleBeforeLeaving)
+        && let Some(debt) = first_debt(context, &member.account)?
+    {
+        return Err(Error::OpenDebt {
+            amount: amount(&debt.asset, &debt.units),
+            debt: debt.description,
+        }
+        .into());
+    }
+    set_status(context, member, Status::Revoked)
 }
 
 pub(super) fn delegate(
@@ -333,6 +405,12 @@ pub(super) fn dismiss(
         "this account is not on the merchant's staff",
     )?;
     context.delete(&STAFF, &merchant.staff_position(&account));
+    if context.is_active(Rule::KeyHistory) {
+        context.put(&DISMISSED, &merchant.staff_position(&account), &{
+            context.time.0
+        });
+    }
+
     emit(
         context,
         NAME,
@@ -352,7 +430,7 @@ pub(super) fn dismiss(
 /// Whether an account is a suspended member's, even if the council has replaced its key. False before protocol 4.
 pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
     context.is_active(Rule::Suspensions)
-        && member(context, account).is_ok_and(|member| member.status == Status::Suspended)
+        && member(context, account).is_ok_and(|member| member.is_frozen(context))
 }
 
 /// Whether payments that an account has arranged must stop, because its key or its membership is suspended.

@@ -3,6 +3,7 @@
 mod action;
 mod error;
 mod execute;
+mod freezes;
 mod parameters;
 mod query;
 mod state;
@@ -38,6 +39,7 @@ impl Module for Members {
     type Due = execute::Migration;
     type Event = Event;
     type Query = Query;
+    type Positions = NoPositions;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -84,11 +86,7 @@ impl Module for Members {
                 }
                 Ok(())
             }
-            Act::Leave => {
-                let member = member(context, &context.sender)?;
-                member.check_not_suspended()?;
-                set_status(context, member, Status::Revoked)
-            }
+            Act::Leave => execute::leave(context),
             Act::Dismiss { account } => {
                 dismiss(context, &member(context, &context.sender)?, account)
             }
@@ -97,7 +95,15 @@ impl Module for Members {
 
     /// Serves [`spend`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE, EVM_MODULE].contains(&caller) {
+        if ![
+            POINTS_MODULE,
+            SETTLEMENT_MODULE,
+            MALL_MODULE,
+            EVM_MODULE,
+            BILLS_MODULE,
+        ]
+        .contains(&caller)
+        {
             return Err(Fault::Forbidden.into());
         }
         let (merchant, units) = match decoded(request)? {
@@ -125,7 +131,11 @@ impl Module for Members {
     }
 
     fn migration(from: u16) -> Option<Vec<u8>> {
-        (from < 4).then(|| encode(&execute::Migration::Members { from: 1 }))
+        match from {
+            ..4 => Some(encode(&execute::Migration::Members { from: 1 })),
+            4 => Some(encode(&execute::Migration::Freezes { from: 1 })),
+            _ => None,
+        }
     }
 
     fn run_due(step: Self::Due, context: &mut Context<'_, '_>) -> Outcome {

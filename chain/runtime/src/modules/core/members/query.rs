@@ -1,8 +1,11 @@
 //! Queries of the members module.
 
-use wmall_ledger::{PERMITS, RESTRICTED, council};
+use wmall_ledger::{FREEZES, Freeze, PERMITS, RESTRICTED, RETIRED_KEYS, SUSPENDED, council};
 
-use super::state::{GRANTS, MAX_STAFF, MEMBERS, Member, ROSTER, Role, STAFF, Staff, Status};
+use super::state::{
+    DISMISSED, GRANTS, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role, STAFF, Staff, Status,
+};
+use crate::framework::positions::{OpenPositions, of_account};
 use crate::modules::prelude::*;
 use crate::wmall::HANDED_OVER;
 
@@ -14,7 +17,7 @@ pub(crate) enum Query {
     Member(AccountId),
     /// Up to 256 members, starting at an id.
     Members { from: u32 },
-    /// The staff of a merchant.
+    /// The staff of a merchant that have the right `till` or `finance`. `all_staff` has the others too.
     Staff(AccountId),
     /// The merchants that an account works for, and whether it governs.
     Offices(AccountId),
@@ -27,6 +30,22 @@ pub(crate) enum Query {
         #[serde(with = "Hexadecimal")]
         key: PublicKey,
     },
+    /// All staff of a merchant. A later release may add rights.
+    AllStaff(AccountId),
+    /// Like `signs`, at an earlier time. It knows the keys and staff that were removed under protocol 5.
+    Signed {
+        account: AccountId,
+        author: AccountId,
+        #[serde(with = "Hexadecimal")]
+        key: PublicKey,
+        at_ms: u64,
+    },
+    /// What an account holds and owes in the modules at a time, and whether it is frozen.
+    Positions { account: AccountId, at_ms: u64 },
+    /// The frozen members, including those that are revoked.
+    Frozen,
+    /// The ids of the chains that this one has succeeded, in hexadecimal. Their messages and vouchers still count.
+    Predecessors,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -39,6 +58,9 @@ pub(crate) enum Response {
     Offices(Offices),
     Allowance(Option<u64>),
     Signs(bool),
+    Positions(OpenPositions),
+    Frozen(Vec<AccountId>),
+    Chains(Vec<String>),
 }
 
 /// What an account does for others.
@@ -106,10 +128,17 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Member(_) | Self::Members { .. } | Self::Signs { .. } => Audience::Everyone,
-            Self::Staff(account) | Self::Allowance(account) | Self::Offices(account) => {
-                Audience::Account(account)
-            }
+            Self::Member(_)
+            | Self::Members { .. }
+            | Self::Signs { .. }
+            | Self::Signed { .. }
+            | Self::Predecessors
+            | Self::Frozen => Audience::Everyone,
+            Self::AllStaff(account)
+            | Self::Positions { account, .. }
+            | Self::Staff(account)
+            | Self::Allowance(account)
+            | Self::Offices(account) => Audience::Account(account),
         }
     }
 
@@ -137,30 +166,91 @@ impl ModuleQuery for Query {
                 account,
                 author,
                 key,
-            } => {
-                let has_key = state
-                    .account(&author)?
-                    .map_or(AccountId::of(&key) == author, |known| {
-                        known.keys().0.contains(&key)
-                    });
-                let post = state
-                    .get(&MEMBERS, &account)?
-                    .map(|member| state.get(&STAFF, &member.staff_position(&author)));
-                let is_staff = post
-                    .transpose()?
-                    .flatten()
-                    .is_some_and(|staff| staff.account == author);
-                let frozen = state
-                    .get(&wmall_ledger::SUSPENDED, &())?
+            } => Response::Signs(has_signed(state, account, author, key, u64::MAX)?),
+            Self::Signed {
+                account,
+                author,
+                key,
+                at_ms,
+            } => Response::Signs(has_signed(state, account, author, key, at_ms)?),
+            Self::Predecessors => {
+                let all = state
+                    .get(&wmall_ledger::PREDECESSORS, &())?
                     .unwrap_or_default();
-                let is_frozen = frozen.contains(&account) || frozen.contains(&author);
-                Response::Signs(has_key && !is_frozen && (author == account || is_staff))
+                Response::Chains(
+                    all.into_iter()
+                        .map(|id| wmall_rbft::Digest(id).to_string())
+                        .collect(),
+                )
             }
             Self::Offices(account) => Response::Offices(offices(state, &account)?),
-            Self::Staff(merchant) => Response::Staff(match state.get(&MEMBERS, &merchant)? {
-                Some(merchant) => page(state, &STAFF, positions(merchant.id, 0), MAX_STAFF)?,
-                None => Vec::new(),
-            }),
+            Self::Staff(merchant) => {
+                // Clients of release 0.2.0 cannot decode another right.
+                let mut staff = staff(state, &merchant)?;
+                staff.retain(|staff| matches!(staff.right, Right::Till | Right::Finance));
+                Response::Staff(staff)
+            }
+            Self::AllStaff(merchant) => Response::Staff(staff(state, &merchant)?),
+            Self::Positions { account, at_ms } => {
+                Response::Positions(of_account(state, account, at_ms)?)
+            }
+            Self::Frozen => Response::Frozen(state.get(&SUSPENDED, &())?.unwrap_or_default()),
         })
     }
+}
+
+fn staff(state: Reader<'_>, merchant: &AccountId) -> Read<Vec<Staff>> {
+    let id = state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id);
+    page(state, &STAFF, positions(id, 0), MAX_STAFF)
+}
+
+/// Returns an account's current freeze, if it had started by this time.
+fn freeze_at(state: Reader<'_>, account: &AccountId, at_ms: u64) -> Read<Option<Freeze>> {
+    let is_frozen = state
+        .get(&SUSPENDED, &())?
+        .is_some_and(|all| all.contains(account));
+    let of_protocol_4 = Freeze {
+        since_ms: 0,
+        claims: None,
+        has_new_key: false,
+    };
+    let freeze = state.get(&FREEZES, account)?.unwrap_or(of_protocol_4);
+    Ok((is_frozen && freeze.since_ms <= at_ms).then_some(freeze))
+}
+
+fn has_signed(
+    state: Reader<'_>,
+    account: AccountId,
+    author: AccountId,
+    key: PublicKey,
+    at_ms: u64,
+) -> Read<bool> {
+    let is_current = state
+        .account(&author)?
+        .map_or(AccountId::of(&key) == author, |known| {
+            known.keys().0.contains(&key)
+        });
+    let is_locked_out = freeze_at(state, &author, at_ms)?.is_some_and(|freeze| !freeze.has_new_key);
+    let had_key = if is_current {
+        !is_locked_out
+    } else {
+        state
+            .get(&RETIRED_KEYS, &(author, key))?
+            .is_some_and(|until_ms| at_ms < until_ms)
+    };
+    if !had_key || author == account {
+        return Ok(had_key);
+    }
+
+    let Some(merchant) = state.get(&MEMBERS, &account)? else {
+        return Ok(false);
+    };
+    let post = merchant.staff_position(&author);
+    let was_staff = state
+        .get(&STAFF, &post)?
+        .is_some_and(|staff| staff.account == author)
+        || state
+            .get(&DISMISSED, &post)?
+            .is_some_and(|until_ms| at_ms < until_ms);
+    Ok(was_staff && freeze_at(state, &account, at_ms)?.is_none())
 }

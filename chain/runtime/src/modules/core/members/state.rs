@@ -19,6 +19,8 @@ pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> =
 pub(crate) const LEFT_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
 /// The day of each sponsor's last grant, and its total on that day.
 pub(super) const SPONSORED: Table<AccountId, (u64, u64)> = Table::new(MEMBERS_MODULE, "sponsored");
+/// The time at which each former member of a staff was removed, by its position there. Needs protocol 5.
+pub(super) const DISMISSED: Table<Position, u64> = Table::new(MEMBERS_MODULE, "dismissed");
 pub(super) const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
 pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
 /// For each account with a permit from this module: the number of grants, and whether it had a permit before.
@@ -102,13 +104,16 @@ impl Member {
         }
     }
 
-    /// Fails if the member is suspended.
-    pub(crate) fn check_not_suspended(&self) -> Outcome {
-        if self.status == Status::Suspended {
-            Err(Error::MemberNotActive.into())
+    pub(crate) fn is_frozen(&self, context: &Context<'_, '_>) -> bool {
+        if context.is_active(Rule::Freezes) {
+            context.is_suspended(&self.account)
         } else {
-            Ok(())
+            self.status == Status::Suspended
         }
+    }
+
+    pub(crate) fn check_not_frozen(&self, context: &Context<'_, '_>) -> Outcome {
+        ensure(!self.is_frozen(context), Error::MemberNotActive)
     }
 
     pub(super) fn staff_position(&self, account: &AccountId) -> Position {

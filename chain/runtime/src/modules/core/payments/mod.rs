@@ -7,12 +7,11 @@ mod action;
 mod error;
 mod execute;
 mod parameters;
+mod positions;
 mod query;
 mod state;
 
-use std::collections::BTreeMap;
-
-use wmall_ledger::{HOLDS, Hold, held};
+use wmall_ledger::{HOLDS, Hold};
 
 pub(crate) use self::action::content_of;
 pub use self::action::{Act, Note};
@@ -45,6 +44,7 @@ impl Module for Payments {
     type Due = NoDue;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -70,25 +70,6 @@ impl Module for Payments {
     fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let (reference, content) = decoded(request)?;
         use_reference(context, reference, content, |_| Ok(None))
-    }
-
-    /// The account of the holds covers all open holds. Anyone can add to its balance with a transfer.
-    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        let mut sums = BTreeMap::<AssetId, u64>::new();
-        for (_, Hold { terms, .. }) in state.scan(&HOLDS, 0..=u64::MAX.into(), usize::MAX)? {
-            let sum = sums.entry(terms.asset).or_default();
-            *sum = sum.saturating_add(terms.units);
-        }
-        for (asset, sum) in sums {
-            if state
-                .holding(&held(), asset)?
-                .map_or(0, |holding| holding.balance)
-                < sum
-            {
-                return Ok(Some(format!("the holds of asset {asset} are not covered")));
-            }
-        }
-        Ok(None)
     }
 
     fn first_use(receipt: &Receipt) -> Option<TransactionId> {

@@ -19,6 +19,7 @@ impl Module for Records {
     type Due = NoDue;
     type Event = Recorded;
     type Query = NoQuery;
+    type Positions = NoPositions;
     type Section = NoSection;
 
     fn run(Record { topic, data }: Record, context: &mut Context<'_, '_>) -> Outcome {

@@ -28,6 +28,7 @@ impl Module for Recovery {
     type Due = AccountId;
     type Event = ();
     type Query = query::Query;
+    type Positions = NoPositions;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

@@ -5,6 +5,7 @@ mod error;
 mod execute;
 mod income;
 mod parameters;
+mod positions;
 mod query;
 mod state;
 mod vesting;
@@ -23,7 +24,7 @@ pub use self::state::{GRANTS, Grant};
 pub use self::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::wmall::{DIVIDENDS, LISTED, Request, UNRELEASED, WMALL};
+use crate::wmall::{DIVIDENDS, LISTED, Request, WMALL};
 
 pub(crate) struct Equity;
 
@@ -40,6 +41,7 @@ impl Module for Equity {
     type Due = Due;
     type Event = ();
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -55,7 +57,12 @@ impl Module for Equity {
             _ if context.get(&WMALL, &()).is_none() => Err(Error::NoWmall.into()),
             Act::List => list(context),
             Act::Spend { units: 0, .. } => require(context, false, AMOUNT_RULE),
-            Act::Spend { asset, to, units } => spend(context, &to, asset, units),
+            Act::Spend { asset, to, units } => {
+                if context.is_active(Rule::ModuleAccounts) {
+                    context.check_account(&to)?;
+                }
+                spend(context, &to, asset, units)
+            }
             Act::SetCommittee(committee) => set_committee(context, committee),
         }
     }
@@ -79,16 +86,9 @@ impl Module for Equity {
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
-        let Some(Overview { asset, income, .. }) = overview(state)? else {
+        let Some(Overview { income, .. }) = overview(state)? else {
             return Ok(None);
         };
-        let grants = state.get(&GRANTS, &())?.unwrap_or_default();
-        let unreleased = sum(grants
-            .iter()
-            .map(|grant| grant.allocation.total().saturating_sub(grant.released)));
-        if balance(state, &pot(EQUITY_MODULE, UNRELEASED), asset)? < unreleased {
-            return Ok(Some("the unreleased allocations are not covered".into()));
-        }
         let point = state.get(&POINT, &())?;
         let funds = point.map_or(Ok(0), |point| {
             balance(state, &pot(EQUITY_MODULE, DIVIDENDS), point)

@@ -7,7 +7,7 @@ use super::candidates::candidates;
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, Lock};
-use super::parameters::{BALLOT, MIN_SUPPORT, TERM, TURNOUT};
+use super::parameters::{BALLOT, TERM};
 use super::rotation::MAX_SEATS;
 use crate::modules::prelude::*;
 
@@ -61,7 +61,7 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
             votes: Vec::new(),
         },
     );
-    locks::keep_until(context, until_ms);
+    locks::open_vote(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
     context.schedule_system(Time(next_ms), encode(&Due::OpenElection));
 }
@@ -124,7 +124,8 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
 
 /// Ranks the candidates. A tie goes to the one that stood first.
 pub(super) fn close(context: &mut Context<'_, '_>) {
-    let mut votes = BTreeMap::from_iter(context.get(&ELECTION, &()).unwrap_or_default().votes);
+    let election = context.get(&ELECTION, &()).unwrap_or_default();
+    let mut votes = BTreeMap::from_iter(election.votes);
     let mut vacancies = None;
     if context.is_active(Rule::Turnout) {
         // An election that was open at the upgrade has uncounted ballots.
@@ -134,8 +135,9 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             .chain(context.get(&CAST, &()))
             .max()
             .unwrap_or(0);
-        let has_turnout = cast >= share(context, locks::active_weight(context), &TURNOUT);
-        votes.retain(|_, own| has_turnout && *own >= share(context, cast, &MIN_SUPPORT));
+        let rules = locks::VoteRules::of(context, election.from_ms);
+        let has_turnout = cast >= portion(locks::active_weight(context), rules.turnout_bps, BPS);
+        votes.retain(|_, own| has_turnout && *own >= portion(cast, rules.min_support_bps, BPS));
         vacancies = context.get(&VACANCIES, &());
         context.delete(&CAST, &());
         context.delete(&VACANCIES, &());
@@ -219,7 +221,7 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
         },
     );
     context.put(&VACANCIES, &(), &(vacancies as u8));
-    locks::keep_until(context, until_ms);
+    locks::open_vote(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
 }
 

@@ -5,7 +5,7 @@
 
 use super::due::Due;
 use super::error::Error;
-use super::parameters::{MAX_WEIGHT, UNLOCK};
+use super::parameters::{MAX_WEIGHT, MIN_SUPPORT, TURNOUT, UNLOCK};
 use crate::members::{self, active_sender};
 use crate::modules::prelude::*;
 use crate::wmall::{LOCKS, ONE_WMALL, listed};
@@ -21,6 +21,37 @@ const VOTES_UNTIL: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
 /// The time and the units of each of a member's unlocks, from protocol 4 on.
 const UNLOCKS: Table<AccountId, Vec<(u64, u64)>> = Table::new(GOV_MODULE, "unlocks");
 const MAX_UNLOCKS: usize = 64;
+/// The parameters of the votes that were opened at each time. Needs protocol 5.
+const VOTE_RULES: Table<u64, VoteRules> = Table::new(GOV_MODULE, "vote-rules");
+
+/// The parameters that decide a vote.
+#[derive(Clone, Copy, Encode, Decode)]
+pub(super) struct VoteRules {
+    max_weight: u64,
+    pub(super) turnout_bps: u64,
+    pub(super) min_support_bps: u64,
+}
+
+impl VoteRules {
+    fn current(context: &Context<'_, '_>) -> Self {
+        Self {
+            max_weight: context.parameter(&MAX_WEIGHT),
+            turnout_bps: context.parameter(&TURNOUT),
+            min_support_bps: context.parameter(&MIN_SUPPORT),
+        }
+    }
+
+    /// Returns the rules with which a vote was opened, unless that was before protocol 5.
+    fn stored(context: &Context<'_, '_>, opened_ms: u64) -> Option<Self> {
+        context
+            .is_active(Rule::FixedVoteRules)
+            .then(|| context.get(&VOTE_RULES, &opened_ms))?
+    }
+
+    pub(super) fn of(context: &Context<'_, '_>, opened_ms: u64) -> Self {
+        Self::stored(context, opened_ms).unwrap_or_else(|| Self::current(context))
+    }
+}
 
 /// A member's WMALL in the module's account. All of it earns dividends.
 #[derive(
@@ -54,9 +85,11 @@ pub struct Voter {
 }
 
 fn weight(context: &Context<'_, '_>, locked: u64) -> u64 {
-    (locked / ONE_WMALL)
-        .isqrt()
-        .min(context.parameter(&MAX_WEIGHT))
+    capped_weight(locked, context.parameter(&MAX_WEIGHT))
+}
+
+fn capped_weight(locked: u64, max_weight: u64) -> u64 {
+    (locked / ONE_WMALL).isqrt().min(max_weight)
 }
 
 /// Returns the part of the total weight that is due to members who cannot vote.
@@ -131,15 +164,27 @@ pub(super) fn weigh(context: &mut Context<'_, '_>, opened_ms: u64) -> Outcome<(A
     let member = active_sender(context)?.account;
     let id = Lock::of(context, &member).voter(&member);
     let voter = update(context, &id, |_| {});
-    if voter.weight == 0 || voter.regrouped_ms >= opened_ms {
-        Err(Error::NoWeight.into())
-    } else {
-        Ok((id, voter.weight))
-    }
+    let weight = VoteRules::stored(context, opened_ms).map_or(voter.weight, |rules| {
+        capped_weight(voter.locked, rules.max_weight)
+    });
+
+    ensure(
+        weight > 0 && voter.regrouped_ms < opened_ms,
+        Error::NoWeight,
+    )?;
+    Ok((id, weight))
 }
 
-/// Keeps WMALL that is unlocked from now on until a vote has ended.
-pub(super) fn keep_until(context: &mut Context<'_, '_>, until_ms: u64) {
+/// Records the rules of a vote by weight, and keeps WMALL that is unlocked from now on until its end.
+pub(super) fn open_vote(context: &mut Context<'_, '_>, until_ms: u64) {
+    if context.is_active(Rule::FixedVoteRules) {
+        context.put(
+            &VOTE_RULES,
+            &{ context.time.0 },
+            &VoteRules::current(context),
+        );
+    }
+
     let until_ms = context.get(&VOTES_UNTIL, &()).unwrap_or(0).max(until_ms);
     context.put(&VOTES_UNTIL, &(), &until_ms);
 }

@@ -9,6 +9,7 @@ mod execute;
 mod locks;
 mod parameters;
 mod polls;
+mod positions;
 mod proposals;
 mod query;
 mod roll_call;
@@ -61,6 +62,7 @@ impl Module for Gov {
     type Due = Due;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

@@ -259,7 +259,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     };
     match proposal.motion.electorate {
         Electorate::Seats => proposal.count_seats(context),
-        Electorate::Weight => locks::keep_until(context, until_ms),
+        Electorate::Weight => locks::open_vote(context, until_ms),
     }
     proposal.save(context);
     context.put(&LAST_ID, &(), &id);
@@ -377,7 +377,8 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         }),
     };
     let pot = context.pot(PROPOSAL_DEPOSITS);
-    let to = if has_turnout || has_passed.is_err() {
+    let is_frozen = context.is_active(Rule::Freezes) && context.is_suspended(&proposal.proposer);
+    let to = if has_turnout || has_passed.is_err() || is_frozen {
         proposal.proposer
     } else {
         treasury()

@@ -164,13 +164,8 @@ pub(super) fn fund(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Out
             ..fund
         },
     );
-    pay(
-        context,
-        &beneficiary,
-        &pot(GROWTH_MODULE, POT),
-        asset,
-        units,
-    )
+    let rewards = context.payee(GROWTH_MODULE, POT);
+    pay(context, &beneficiary, &rewards, asset, units)
 }
 
 fn pay_sender(context: &mut Context<'_, '_>, units: u64) -> Outcome {

@@ -4,6 +4,7 @@
 mod action;
 mod error;
 mod execute;
+mod positions;
 mod query;
 mod request;
 mod state;
@@ -37,6 +38,7 @@ impl Module for Growth {
     type Due = NoDue;
     type Event = ();
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

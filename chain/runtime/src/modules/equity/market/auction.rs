@@ -145,6 +145,13 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
         auction_ms: None,
         ..Pair::load(context, asset)?
     };
+    let are_points_frozen =
+        context.check_not_frozen(&pot(MARKET_MODULE, CLEARING), asset) == Err(Fault::Suspended);
+    if are_points_frozen && context.is_active(Rule::Freezes) {
+        context.put(&PAIRS, &asset, &pair);
+        return Ok(());
+    }
+
     let sides =
         [Side::Buy, Side::Sell].map(|side| context.scan(&ORDERS, side_of(asset, side), MAX_SIDE));
     let open = sides

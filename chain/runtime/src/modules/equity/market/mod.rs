@@ -7,6 +7,7 @@ pub(crate) mod clearing;
 mod error;
 mod execute;
 mod parameters;
+mod positions;
 mod query;
 mod treasury;
 
@@ -43,6 +44,7 @@ impl Module for Market {
     type Due = Due;
     type Event = ();
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {

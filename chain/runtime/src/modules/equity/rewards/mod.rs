@@ -4,6 +4,7 @@ mod action;
 mod error;
 mod execute;
 mod parameters;
+mod positions;
 mod query;
 mod state;
 mod storage;
@@ -39,6 +40,7 @@ impl Module for Rewards {
     type Due = Due;
     type Event = ();
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

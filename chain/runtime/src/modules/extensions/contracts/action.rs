@@ -55,6 +55,20 @@ pub enum Act {
     SetEnabled { contract: u32, is_enabled: bool },
     /// The seats approve a voting script, or withdraw their approval.
     SetApproved { contract: u32, is_approved: bool },
+    /// The owner disables its contract. Only the council can enable it again.
+    Stop { contract: u32 },
+    /// The owner pays from its disabled contract, up to what `to` has paid to it and not got back.
+    Return {
+        contract: u32,
+        to: AccountId,
+        funds: Funds,
+    },
+    /// The council pays from a disabled contract to any account.
+    Release {
+        contract: u32,
+        to: AccountId,
+        funds: Funds,
+    },
 }
 
 impl Act {
@@ -82,6 +96,14 @@ pub enum Event {
     },
     /// The result of a call, and the part of its limit that it used.
     Returned { output: String, work: u64 },
+    /// A call has paid a contract. Its owner may see this.
+    Paid {
+        contract: u32,
+        owner: AccountId,
+        payer: AccountId,
+        funds: Funds,
+        reference: String,
+    },
 }
 
 impl Event {
@@ -161,6 +183,22 @@ impl Action for Act {
                 };
                 with_arguments(sentence, arguments).reference(reference)
             }
+            Self::Stop { contract } => say!("[Stop|Stopped] contract {contract}", contract),
+            Self::Return {
+                contract,
+                to,
+                funds,
+            }
+            | Self::Release {
+                contract,
+                to,
+                funds,
+            } => say!(
+                "[Pay|Paid] {amount} from contract {contract} to {to}",
+                amount = amount(&funds.asset, &funds.units),
+                contract,
+                to
+            ),
             Self::SetEnabled {
                 contract,
                 is_enabled: true,
@@ -190,7 +228,7 @@ impl Action for Act {
 
     /// A contract can pay accounts that must not see each other.
     fn visibility(&self) -> Option<Visibility> {
-        self.electorate().is_none().then_some(Visibility {
+        matches!(self, Self::Deploy { .. } | Self::Call { .. }).then_some(Visibility {
             audience: Audience::Auditors,
             is_batch: true,
         })
@@ -218,8 +256,26 @@ impl Action for Act {
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::SetEnabled { .. } | Self::SetApproved { .. })
-            .then_some(Electorate::Seats)
+        matches!(
+            self,
+            Self::SetEnabled { .. } | Self::SetApproved { .. } | Self::Release { .. }
+        )
+        .then_some(Electorate::Seats)
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(
+            self,
+            Self::Stop { .. } | Self::Return { .. } | Self::Release { .. }
+        ) {
+            5
+        } else {
+            0
+        }
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Stop { .. } | Self::Return { .. })
     }
 
     fn is_protective(&self) -> bool {

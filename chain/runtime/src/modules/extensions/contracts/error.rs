@@ -39,4 +39,14 @@ errors! {
     NotTill = 2410, "contract_not_till",
         "the contract is not a till of the merchant whose points it awards",
         "the merchant adds the contract's account with `wmall member staff set`";
+    NotOwner = 2411, "not_contract_owner",
+        "only the contract's owner may do this",
+        "sign with the key of the owner that `wmall contract show` names";
+    StillEnabled = 2412, "contract_enabled",
+        "only a disabled contract's funds can be paid out without its code",
+        "the owner runs `wmall contract stop`";
+    AbovePayments = 2413, "above_payments",
+        "an owner can return only what the recipient has paid to the contract, and not got back",
+        "`wmall chain positions` lists the payments; the council decides on the rest with `wmall contract release`",
+        { paid: Part } => "the recipient has only {paid} left of its payments to the contract";
 }

@@ -1,6 +1,8 @@
 //! Deploys and calls contracts.
 
 use std::sync::Arc;
+use wmall_ledger::Intake;
+use wmall_wasm::Function;
 
 use wmall_ledger::WORK_UNIT;
 use wmall_wasm::{MAX_CODE, Program};
@@ -8,7 +10,8 @@ use wmall_wasm::{MAX_CODE, Program};
 use super::action::{Call, Event, Funds, NAME};
 use super::error::Error;
 use super::host::{self, transfer};
-use super::state::{CODE, Contract, LAST_ID, MAX_LIMIT, account_of};
+use super::payments;
+use super::state::{CODE, Contract, LAST_ID, MAX_LIMIT};
 use crate::members;
 use crate::modules::prelude::*;
 use crate::payments::once;
@@ -115,6 +118,17 @@ pub(super) fn deploy(
         context.put(&LAST_ID, &(), &contract.id);
         context.put(&CODE, &contract.code, &code);
         contract.save(context);
+        if context.is_active(Rule::ModuleAccounts) {
+            // A contract can pay out a plain transfer only if it can see its balance.
+            let sees_balance = module.imports.contains(&Function::Balance);
+            let intake = if sees_balance {
+                Intake::Open
+            } else {
+                Intake::Booked
+            };
+            context.mark_account(CONTRACTS_MODULE, &contract.id.to_string(), intake)?;
+        }
+
         emit(
             context,
             NAME,
@@ -162,14 +176,14 @@ pub(super) fn call_once(
                 "a call's limit is at most 2,000,000",
             )?;
             unpaid = unpaid.saturating_sub(limit);
-            invoke(context, call, limit)
+            invoke(context, call, limit, reference)
         },
     );
     context.charge(unpaid);
     outcome
 }
 
-fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64) -> Outcome {
+fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &str) -> Outcome {
     let (output, work) = within(context, limit, |context| {
         let input = input(context, &call.arguments)?;
         let contract = Contract::load(context, call.contract)?;
@@ -182,9 +196,8 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64) -> Outcome {
             Error::UnknownMethod,
         )?;
         let program = load(context, &contract)?;
-        if let Some(Funds { asset, units }) = call.funds {
-            require(context, units > 0, AMOUNT_RULE)?;
-            transfer(context, account_of(contract.id), asset, units)?;
+        if let Some(funds) = call.funds {
+            take_payment(context, &contract, funds, reference)?;
         }
         host::run(
             context,
@@ -196,6 +209,37 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64) -> Outcome {
         )
     })?;
     emit(context, NAME, &Event::Returned { output, work });
+    Ok(())
+}
+
+fn take_payment(
+    context: &mut Context<'_, '_>,
+    contract: &Contract,
+    funds: Funds,
+    reference: &str,
+) -> Outcome {
+    let Funds { asset, units } = funds;
+    require(context, units > 0, AMOUNT_RULE)?;
+    let account = context.payee(CONTRACTS_MODULE, &contract.id.to_string());
+    transfer(context, account, asset, units)?;
+
+    if context.is_active(Rule::ContractPayments) {
+        let payer = context.sender;
+        payments::update(context, contract.id, payer, asset, |paid| {
+            paid.saturating_add(units)
+        });
+        emit(
+            context,
+            NAME,
+            &Event::Paid {
+                contract: contract.id,
+                owner: contract.owner,
+                payer,
+                funds,
+                reference: reference.into(),
+            },
+        );
+    }
     Ok(())
 }
 

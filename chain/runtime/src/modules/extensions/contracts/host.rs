@@ -5,6 +5,7 @@ use wmall_wasm::{Function, Host, Program, Stop};
 
 use super::action::{Event, Funds, NAME};
 use super::error::Error;
+use super::payments;
 use super::state::{Contract, SLOTS, Slot, slot_position};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -27,6 +28,8 @@ struct Ledger<'a, 'b, 'c> {
     input: &'a str,
     funds: Option<Funds>,
     has_seen_funds: bool,
+    /// The part of the funds that the call has paid out again.
+    passed_on: u64,
     /// The output so far, or the failure of a host function.
     outcome: Outcome<String>,
 }
@@ -79,6 +82,27 @@ impl Ledger<'_, '_, '_> {
             "the key's hash collides with another's",
         )?;
         Ok((at, slot))
+    }
+
+    /// Lowers what the owner can return: first to the caller, whose funds are passed on, and then to the recipient.
+    fn count_payout(&mut self, to: AccountId, asset: AssetId, units: u64) {
+        let attached = self
+            .funds
+            .filter(|funds| funds.asset == asset)
+            .map_or(0, |funds| funds.units);
+        let of_caller = attached.saturating_sub(self.passed_on).min(units);
+        self.passed_on = self.passed_on.saturating_add(of_caller);
+
+        for (payer, units) in [
+            (self.caller, of_caller),
+            (to, units.saturating_sub(of_caller)),
+        ] {
+            if units > 0 {
+                payments::update(self.context, self.contract.id, payer, asset, |paid| {
+                    paid.saturating_sub(units)
+                });
+            }
+        }
     }
 
     fn read(&mut self, function: Function, fields: &[&str]) -> Outcome<String> {
@@ -138,7 +162,9 @@ impl Ledger<'_, '_, '_> {
             (Function::Pay, [to, symbol, units]) => {
                 let to = self.account(to)?;
                 let asset = self.asset(symbol)?;
-                transfer(self.context, to, asset, parse_units(units)?)?;
+                let units = parse_units(units)?;
+                transfer(self.context, to, asset, units)?;
+                self.count_payout(to, asset, units);
             }
             (Function::Award, [merchant, customer, units, reference]) => {
                 let merchant = self.account(merchant)?;
@@ -211,6 +237,7 @@ pub(super) fn run(
             input,
             funds,
             has_seen_funds: false,
+            passed_on: 0,
             outcome: Ok(String::new()),
         };
         let has_returned = program.run(method, &mut ledger).result.is_ok();

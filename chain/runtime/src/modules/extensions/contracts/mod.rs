@@ -4,6 +4,8 @@ mod action;
 mod error;
 mod execute;
 mod host;
+mod payments;
+mod positions;
 mod query;
 mod state;
 
@@ -30,9 +32,11 @@ impl Module for Contracts {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&CONTRACTS, &CODE];
 
     type Act = Act;
-    type Due = NoDue;
+    /// The first contract whose account is not marked yet.
+    type Due = u32;
     type Event = Event;
     type Query = query::Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -51,6 +55,19 @@ impl Module for Contracts {
                 limit,
                 reference,
             } => execute::call_once(context, &call, limit, &reference),
+            Act::Stop { contract } => payments::stop(context, contract),
+            Act::Return {
+                contract,
+                to,
+                funds,
+            } => payments::give_back(context, contract, to, funds),
+            Act::Release {
+                contract,
+                to,
+                funds,
+            } => {
+                payments::pay_out(context, &Contract::load(context, contract)?, to, funds).map(drop)
+            }
             Act::SetEnabled {
                 contract,
                 is_enabled,
@@ -76,6 +93,14 @@ impl Module for Contracts {
                 Ok(())
             }
         }
+    }
+
+    fn migration(from: u16) -> Option<Vec<u8>> {
+        (from == 4).then(|| encode(&1u32))
+    }
+
+    fn run_due(from: u32, context: &mut Context<'_, '_>) -> Outcome {
+        payments::migrate(context, from)
     }
 
     fn declared_work(payload: &[u8]) -> u64 {
@@ -106,9 +131,14 @@ impl Module for Contracts {
     }
 
     fn event_readers(data: &[u8]) -> Vec<AccountId> {
-        let Ok(Event::Emitted {
-            contract, owner, ..
-        }) = decode(data)
+        let Ok(
+            Event::Emitted {
+                contract, owner, ..
+            }
+            | Event::Paid {
+                contract, owner, ..
+            },
+        ) = decode(data)
         else {
             return Vec::new();
         };
@@ -137,6 +167,19 @@ impl Module for Contracts {
                     text
                 )
             }
+            Event::Paid {
+                contract,
+                payer,
+                funds,
+                reference,
+                ..
+            } => message!(
+                "{payer} paid {amount} to contract {contract}, with the reference {reference}",
+                payer,
+                amount = amount(&funds.asset, &funds.units),
+                contract,
+                reference
+            ),
             Event::Returned { output, work } if output.is_empty() => {
                 message!("The call used {work} work", work)
             }

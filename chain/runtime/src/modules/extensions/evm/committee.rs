@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::address::EvmAddress;
 use super::error::Error;
 use super::state::{
-    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Progress,
+    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, OPEN, Progress,
     Signatory, TRANSFERS, Token, VOTES, Vote, quorum,
 };
 use super::transfers;
@@ -126,6 +126,13 @@ pub(super) fn pause(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outco
     Ok(())
 }
 
+fn has_frozen_sender(context: &Context<'_, '_>, id: &TransactionId) -> bool {
+    let open = context
+        .get(&TRANSFERS, id)
+        .and_then(|transfer| context.get(&OPEN, &Position(transfer.number.into())));
+    open.is_some_and(|(_, sender)| context.is_suspended(&sender))
+}
+
 /// Returns the committee that decides on an attestation, or `None` if the attestation does not apply now.
 fn deciders<'a>(
     context: &Context<'_, '_>,
@@ -138,6 +145,11 @@ fn deciders<'a>(
             .filter(|transfer| transfer.progress == Progress::Open)
     };
     match attestation {
+        Attestation::Approve { transfer, .. }
+            if context.is_active(Rule::Freezes) && has_frozen_sender(context, transfer) =>
+        {
+            None
+        }
         Attestation::Approve { transfer, .. } | Attestation::Minted { transfer } => {
             open(transfer).and(bridge.open_mandate())
         }

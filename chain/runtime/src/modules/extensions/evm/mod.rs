@@ -8,6 +8,7 @@ mod address;
 mod committee;
 mod error;
 mod health;
+mod positions;
 mod query;
 mod state;
 mod transfers;
@@ -87,6 +88,7 @@ impl Module for Evm {
     type Due = ();
     type Event = ();
     type Query = query::Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

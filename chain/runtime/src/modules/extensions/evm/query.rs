@@ -27,6 +27,9 @@ pub struct OpenTransfer {
     pub transfer: Outbound,
     /// Its approvals, and the attestations of its outcome.
     pub votes: Vec<Vote>,
+    /// Whether its sender is frozen. Signers then withhold their approval, so that it expires.
+    #[serde(default)]
+    pub is_frozen: bool,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -67,7 +70,10 @@ impl ModuleQuery for Query {
             })),
             Self::Open { from } => {
                 let mut open = Vec::new();
-                for (id, _) in page(
+                let frozen = state
+                    .get(&wmall_ledger::SUSPENDED, &())?
+                    .unwrap_or_default();
+                for (id, sender) in page(
                     state,
                     &OPEN,
                     from.into()..=u64::MAX.into(),
@@ -75,11 +81,11 @@ impl ModuleQuery for Query {
                 )? {
                     let votes =
                         [votes(Matter::Approval(id))?, votes(Matter::Outcome(id))?].concat();
-                    open.extend(
-                        state
-                            .get(&TRANSFERS, &id)?
-                            .map(|transfer| OpenTransfer { transfer, votes }),
-                    );
+                    open.extend(state.get(&TRANSFERS, &id)?.map(|transfer| OpenTransfer {
+                        transfer,
+                        votes,
+                        is_frozen: frozen.contains(&sender),
+                    }));
                 }
                 Response::Open(open)
             }

@@ -10,4 +10,11 @@ errors! {
     BillExpired = 2301, "bill_expired",
         "the bill has expired",
         "ask the cashier for a new code";
+    BillUnpaid = 2302, "bill_unpaid",
+        "nobody has paid a bill with this merchant, reference and amount",
+        "give the transaction that paid the bill";
+    AbovePayment = 2303, "above_payment",
+        "the refund is empty, or exceeds what is left of the payment",
+        "refund less, or leave out the amount to refund the rest",
+        { left: Part } => "a refund is above 0, and at most the {left} left of the payment";
 }

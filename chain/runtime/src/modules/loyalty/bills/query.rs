@@ -1,6 +1,6 @@
 //! Queries of the bills module.
 
-use super::state::{Bill, PAYMENTS, Payment};
+use super::state::{Bill, PAYMENTS, Payment, REFUNDED};
 use crate::modules::prelude::*;
 
 #[derive(Deserialize, JsonSchema)]
@@ -9,20 +9,37 @@ use crate::modules::prelude::*;
 pub(crate) enum Query {
     /// The payment of a bill, if `party` is its merchant or its payer.
     Payment { bill: Bill, party: AccountId },
+    /// The units that were refunded of a bill, if `party` is its merchant or its payer.
+    Refunded { bill: Bill, party: AccountId },
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "BillsResponse")]
+pub(crate) enum Response {
+    Payment(Option<Payment>),
+    Refunded(#[serde(with = "MaybeDecimal")] Option<u64>),
 }
 
 impl ModuleQuery for Query {
-    type Response = Option<Payment>;
+    type Response = Response;
 
     fn audience(&self) -> Audience {
-        let Self::Payment { party, .. } = self;
+        let (Self::Payment { party, .. } | Self::Refunded { party, .. }) = self;
         Audience::Account(*party)
     }
 
-    fn run(self, state: Reader<'_>) -> Read<Option<Payment>> {
-        let Self::Payment { bill, party } = self;
-        Ok(state
-            .get(&PAYMENTS, &bill)?
-            .filter(|paid| [paid.merchant, paid.payer].contains(&party)))
+    fn run(self, state: Reader<'_>) -> Read<Response> {
+        let (Self::Payment { bill, party } | Self::Refunded { bill, party }) = &self;
+        let payment = state
+            .get(&PAYMENTS, bill)?
+            .filter(|paid| [paid.merchant, paid.payer].contains(party));
+
+        Ok(match self {
+            Self::Payment { .. } => Response::Payment(payment),
+            Self::Refunded { .. } => {
+                Response::Refunded(payment.and(Some(state.get(&REFUNDED, bill)?.unwrap_or(0))))
+            }
+        })
     }
 }

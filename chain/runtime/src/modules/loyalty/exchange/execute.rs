@@ -3,7 +3,9 @@
 use super::action::{Event, NAME};
 use super::error::Error;
 use super::market::Market;
+use super::parameters::CUT_NOTICE;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
+use super::rate::{CUTS, Cut};
 use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
 use crate::growth::count_fee;
 use crate::members::{self, Right};
@@ -47,7 +49,7 @@ impl Market {
         let now_ms = context.time.0;
         let rate = context.get(&RATES, merchant).ok_or(Error::NoRate)?;
         if context.is_active(Rule::Suspensions) {
-            members::member(context, merchant)?.check_not_suspended()?;
+            members::member(context, merchant)?.check_not_frozen(context)?;
         }
         let is_stale = rate.at(now_ms).until_ms <= now_ms;
         if needs_standing || is_stale {
@@ -201,6 +203,7 @@ pub(super) fn change_rate(
 
 pub(super) fn post_price(
     context: &mut Context<'_, '_>,
+    merchant: &AccountId,
     rate: Option<Rate>,
     price: u64,
     valid_for_ms: u64,
@@ -231,12 +234,29 @@ pub(super) fn post_price(
             recent: Vec::new(),
         });
     };
+    if context.is_active(Rule::SettleBeforeLeaving) {
+        record_cut(context, merchant, rate.at(now_ms).price, price);
+    }
     rate.post(
         from(after(context, &DELAY)),
         now_ms,
         context.parameter(&MAX_CHANGE),
     )?;
     Ok(rate)
+}
+
+fn record_cut(context: &mut Context<'_, '_>, merchant: &AccountId, old_price: u64, new_price: u64) {
+    if new_price >= old_price {
+        return;
+    }
+
+    let at_ms = context.time.0;
+    let notice_ms = context.parameter(&CUT_NOTICE).saturating_mul(1000);
+    let recent = context
+        .get(&CUTS, merchant)
+        .filter(|cut| at_ms < cut.at_ms.saturating_add(notice_ms));
+    let from_price = recent.map_or(old_price, |cut| cut.from_price.max(old_price));
+    context.put(&CUTS, merchant, &Cut { from_price, at_ms });
 }
 
 pub(super) fn convert(

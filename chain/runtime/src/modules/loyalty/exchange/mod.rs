@@ -5,6 +5,7 @@ mod error;
 mod execute;
 mod market;
 mod parameters;
+mod positions;
 mod query;
 mod rate;
 
@@ -35,6 +36,7 @@ impl Module for Exchange {
     type Due = NoDue;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -52,7 +54,7 @@ impl Module for Exchange {
                 price,
                 valid_for_ms,
             } => change_rate(context, &merchant, |context, rate| {
-                post_price(context, rate, price, valid_for_ms)
+                post_price(context, &merchant, rate, price, valid_for_ms)
             }),
             Act::SetMode { merchant, mode } => change_rate(context, &merchant, |_, rate| {
                 Ok(Rate {

@@ -10,4 +10,7 @@ parameters! {
     FEE = "exchange.fee_bps", 30, (0, 1000), "A merchant's fee on its volume in the mode `settled`, in basis points";
     SPREAD = "exchange.spread_bps", 50, (0, 1000),
         "Distance of bid and ask from the rate in the mode `spread`, in basis points";
+    [since 5]
+    CUT_NOTICE = "exchange.cut_notice_s", 90 * DAY_S, (0, 366 * DAY_S),
+        "Time after a cut of its rate in which a merchant cannot leave, in seconds";
 }

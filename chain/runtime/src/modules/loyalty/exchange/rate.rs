@@ -6,6 +6,18 @@ use crate::point::POINT_DECIMALS;
 
 /// The rate of each merchant.
 pub const RATES: Table<AccountId, Rate> = Table::new(EXCHANGE_MODULE, "rates");
+/// The latest cuts of each merchant's rate. Needs protocol 5.
+pub(super) const CUTS: Table<AccountId, Cut> = Table::new(EXCHANGE_MODULE, "cuts");
+
+/// A series of cuts, each within `exchange.cut_notice_s` of the one before.
+#[derive(Encode, Decode)]
+pub(super) struct Cut {
+    /// The highest price from which the rate was cut.
+    pub(super) from_price: u64,
+    /// The time of the last cut.
+    pub(super) at_ms: u64,
+}
+
 /// Number of decimals of a price.
 pub const PRICE_DECIMALS: u8 = 8;
 /// The lowest and highest price: 0.000001 and 1,000,000 POINT per point. Products of these fit in 128 bits.

@@ -61,14 +61,17 @@ fn burn_held(
 ) -> Outcome<u64> {
     let taken = units.min(card.balance);
     let custody = context.pot(CUSTODY);
-    if taken > 0 {
-        context.burn(&custody, asset, taken)?;
+    match taken {
+        0 => {}
+        // A reversal must also work while the points are frozen.
+        _ if context.is_active(Rule::Freezes) => context.reclaim(&custody, asset, taken)?,
+        _ => context.burn(&custody, asset, taken)?,
     }
     card.balance = card.balance.saturating_sub(taken);
     Ok(units.saturating_sub(taken))
 }
 
-fn reverse(
+pub(super) fn reverse(
     context: &mut Context<'_, '_>,
     card: &mut Card,
     asset: AssetId,
@@ -210,6 +213,14 @@ pub(super) fn apply(
     Ok((customer, units))
 }
 
+/// Whether a merchant can take points back. One that has left could take all that it owes, but must be
+/// able to undo a thief's awards during a freeze.
+pub(super) fn may_take_back(context: &Context<'_, '_>, merchant: &members::Member) -> bool {
+    !context.is_active(Rule::SettleBeforeLeaving)
+        || merchant.status != members::Status::Revoked
+        || merchant.is_frozen(context)
+}
+
 /// Records all entries in order, or none.
 pub(super) fn record(
     context: &mut Context<'_, '_>,
@@ -261,6 +272,13 @@ pub(super) fn record(
                 if is_award {
                     standing.clone()?;
                 }
+                if matches!(entry.change, Change::Reverse { .. } | Change::Deduct { .. }) {
+                    ensure(
+                        may_take_back(context, &member),
+                        members::Error::MemberNotActive,
+                    )?;
+                }
+
                 let (customer, units) = apply(context, &mut program, &entry.change, Some(&key))?;
                 let transaction = context.id;
                 let height = context.sequence.0;
@@ -308,7 +326,7 @@ fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &R
 /// Issues what is left of a pending award.
 pub(super) fn release(context: &mut Context<'_, '_>, sale: &Sale) -> Outcome {
     if members::member(context, &sale.0)?
-        .check_not_suspended()
+        .check_not_frozen(context)
         .is_err()
     {
         pending::wait(context, sale, DAY_MS);

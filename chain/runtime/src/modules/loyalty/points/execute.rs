@@ -5,11 +5,22 @@ use wmall_ledger::{AssetTerms, MAX_NAME};
 use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
-    CARDS, Customer, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId,
-    MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, Totals, program,
+    CARDS, Card, Change, Customer, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED,
+    MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, Totals, program,
 };
+use super::{entries, links};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
+
+/// A request of another module about a merchant's points.
+#[derive(Encode, Decode)]
+pub(super) enum Request {
+    Issue { units: u64 },
+    Redeem { units: u64 },
+    Award { to: AccountId, units: u64 },
+    TakeBack { from: AccountId, units: u64 },
+    Record(Entry),
+}
 
 /// Issues points that the sender has bought. Only the exchange may call this.
 pub(crate) fn issue_bought(
@@ -17,17 +28,53 @@ pub(crate) fn issue_bought(
     merchant: &AccountId,
     units: u64,
 ) -> Outcome {
-    call(context, POINTS_MODULE, &(merchant, units))
+    call(
+        context,
+        POINTS_MODULE,
+        &(merchant, Request::Issue { units }),
+    )
 }
 
-/// Awards the points of a closed order. Only the mall may call this.
+/// Awards the points of a closed order or a refunded bill. Only the mall and `bills` may call this.
 pub(crate) fn award_purchase(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
     buyer: &AccountId,
     units: u64,
 ) -> Outcome {
-    call(context, POINTS_MODULE, &(merchant, buyer, units))
+    call(
+        context,
+        POINTS_MODULE,
+        &(merchant, Request::Award { to: *buyer, units }),
+    )
+}
+
+/// Takes back points of a refunded order, unless the merchant has left. Only the mall may call this.
+pub(crate) fn take_back(
+    context: &mut Context<'_, '_>,
+    merchant: &members::Member,
+    from: AccountId,
+    units: u64,
+) -> Outcome {
+    if units == 0 || !entries::may_take_back(context, merchant) {
+        return Ok(());
+    }
+
+    let asset = program(context, &merchant.account)?.asset;
+    let burnt = units.min(context.holding(&from, asset).balance);
+    call(
+        context,
+        POINTS_MODULE,
+        &(merchant.account, Request::TakeBack { from, units }),
+    )?;
+
+    crate::settlement::trim_cover(context, merchant.account, from, burnt, |context| {
+        let on_card = links::on_other_card(context, asset, from, Customer::Account(from));
+        context
+            .holding(&from, asset)
+            .balance
+            .saturating_add(on_card)
+    })
 }
 
 /// Records an entry of the sender, which is a contract on a merchant's staff. Only the module `contracts` may call this.
@@ -36,7 +83,74 @@ pub(crate) fn record_for_contract(
     merchant: &AccountId,
     entry: &Entry,
 ) -> Outcome {
-    call(context, POINTS_MODULE, &(merchant, entry))
+    call(
+        context,
+        POINTS_MODULE,
+        &(merchant, Request::Record(entry.clone())),
+    )
+}
+
+pub(super) fn serve(
+    context: &mut Context<'_, '_>,
+    caller: u16,
+    merchant: &AccountId,
+    request: Request,
+) -> Outcome {
+    match (caller, request) {
+        (EXCHANGE_MODULE, Request::Issue { units }) => {
+            let buyer = context.sender;
+            entries::issue(context, &buyer, program(context, merchant)?.asset, units)
+        }
+        (CONTRACTS_MODULE, Request::Record(entry)) => {
+            entries::record(context, merchant, vec![entry])
+        }
+        (BILLS_MODULE, Request::Redeem { units }) => burn_redeemed(context, merchant, units),
+        (MALL_MODULE | BILLS_MODULE, Request::Award { to, units }) => {
+            let mut program = program(context, merchant)?;
+            let award = Change::Award {
+                customer: Customer::Account(to),
+                units,
+            };
+            entries::apply(context, &mut program, &award, None)?;
+            context.put(&PROGRAMS, merchant, &program);
+            Ok(())
+        }
+        (MALL_MODULE, Request::TakeBack { from, units }) => {
+            reverse_purchase(context, merchant, Customer::Account(from), units)
+        }
+        _ => Err(Fault::Forbidden.into()),
+    }
+}
+
+fn reverse_purchase(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    customer: Customer,
+    units: u64,
+) -> Outcome {
+    let mut program = program(context, merchant)?;
+    let asset = program.asset;
+    let before = context.supply(asset)?;
+    let debt = Card::update(context, &mut program, &customer, |context, card| {
+        entries::reverse(context, card, asset, customer, units).map(|()| card.debt)
+    })?;
+
+    let burnt = before.saturating_sub(context.supply(asset)?);
+    Totals::update(context, merchant, |totals| {
+        totals.reversed = totals.reversed.wrapping_add(burnt)
+    });
+    context.put(&PROGRAMS, merchant, &program);
+    emit(
+        context,
+        NAME,
+        &Event::Recorded {
+            asset,
+            customer,
+            units,
+            debt,
+        },
+    );
+    Ok(())
 }
 
 pub(super) fn create(
@@ -109,7 +223,11 @@ pub(crate) fn redeem_for_bill(
     merchant: &AccountId,
     units: u64,
 ) -> Outcome {
-    call(context, POINTS_MODULE, &(merchant, units))?;
+    call(
+        context,
+        POINTS_MODULE,
+        &(merchant, Request::Redeem { units }),
+    )?;
     crate::settlement::release_cover(context, merchant, units)
 }
 

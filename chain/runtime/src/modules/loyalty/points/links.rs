@@ -43,7 +43,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     let account = context.sender;
     let asset = program.asset;
     if context.is_active(Rule::Suspensions) {
-        members::member(context, merchant)?.check_not_suspended()?;
+        members::member(context, merchant)?.check_not_frozen(context)?;
     }
     let key = (program.asset, account);
     let is_open = |member: &MemberId| {

@@ -6,6 +6,7 @@ mod error;
 mod execute;
 mod links;
 mod pending;
+mod positions;
 mod query;
 mod state;
 mod vouchers;
@@ -15,7 +16,7 @@ pub use self::entries::MAX_ENTRIES;
 use self::error::Error;
 use self::execute::create;
 pub(crate) use self::execute::{
-    award_purchase, issue_bought, record_for_contract, redeem_for_bill,
+    award_purchase, issue_bought, record_for_contract, redeem_for_bill, take_back,
 };
 use self::query::Query;
 pub(crate) use self::state::program;
@@ -41,6 +42,7 @@ impl Module for Points {
     type Due = pending::Sale;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -89,37 +91,9 @@ impl Module for Points {
         }
     }
 
-    /// Serves [`issue_bought`], [`award_purchase`], [`record_for_contract`] and [`redeem_for_bill`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        match caller {
-            EXCHANGE_MODULE => {
-                let (merchant, units) = decoded(request)?;
-                let buyer = context.sender;
-                entries::issue(context, &buyer, program(context, &merchant)?.asset, units)
-            }
-            CONTRACTS_MODULE => {
-                let (merchant, entry) = decoded(request)?;
-                entries::record(context, &merchant, vec![entry])
-            }
-            BILLS_MODULE => {
-                let (merchant, units) = decoded(request)?;
-                execute::burn_redeemed(context, &merchant, units)
-            }
-            MALL_MODULE => {
-                let (merchant, buyer, units) = decoded(request)?;
-                let mut program = program(context, &merchant)?;
-                let customer = Customer::Account(buyer);
-                entries::apply(
-                    context,
-                    &mut program,
-                    &Change::Award { customer, units },
-                    None,
-                )?;
-                context.put(&PROGRAMS, &merchant, &program);
-                Ok(())
-            }
-            _ => Err(Fault::Forbidden.into()),
-        }
+        let (merchant, request) = decoded(request)?;
+        execute::serve(context, caller, &merchant, request)
     }
 
     fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {

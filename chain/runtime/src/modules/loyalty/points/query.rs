@@ -92,7 +92,11 @@ impl ModuleQuery for Query {
     }
 }
 
-fn link(state: Reader<'_>, merchant: &AccountId, account: AccountId) -> Read<Option<MemberId>> {
+pub(super) fn link(
+    state: Reader<'_>,
+    merchant: &AccountId,
+    account: AccountId,
+) -> Read<Option<MemberId>> {
     let Some(Program { asset, .. }) = state.get(&PROGRAMS, merchant)? else {
         return Ok(None);
     };

@@ -46,7 +46,7 @@ pub(super) fn claim(
         .reversible
         .filter(|left| *left > 0 && recorded.customer == from)
         .ok_or(Error::AlreadyClaimed)?;
-    members::member(context, &sale.0)?.check_not_suspended()?;
+    members::member(context, &sale.0)?.check_not_frozen(context)?;
     let mut program = program(context, &sale.0)?;
     let asset = program.asset;
     let is_pending = context.get(&PENDING, sale).is_some();

@@ -85,6 +85,12 @@ pub enum Act {
         units: u64,
         reference: String,
     },
+    /// The new key of a frozen holder cancels an open withdrawal, which returns its amount and fee.
+    Cancel {
+        gateway: AccountId,
+        #[serde(with = "Decimal")]
+        withdrawal: u64,
+    },
 }
 
 impl Act {
@@ -135,6 +141,9 @@ impl Action for Act {
             )
             .reference(reference),
             Self::Pay { withdrawal } => say!("[Pay|Paid] withdrawal {withdrawal}", withdrawal),
+            Self::Cancel { withdrawal, .. } => {
+                say!("[Cancel|Cancelled] withdrawal {withdrawal}", withdrawal)
+            }
             Self::Decline { withdrawal } => {
                 say!("[Decline|Declined] withdrawal {withdrawal}", withdrawal)
             }
@@ -203,6 +212,9 @@ impl Action for Act {
                 gateway: account, ..
             }
             | Self::Move { to: account, .. }
+            | Self::Cancel {
+                gateway: account, ..
+            }
             | Self::Liquidate { merchant: account }
             | Self::WriteOff {
                 merchant: account, ..
@@ -240,21 +252,18 @@ impl Action for Act {
     }
 
     fn since(&self) -> u16 {
-        if matches!(
-            self,
+        match self {
             Self::Correct { .. }
-                | Self::Move { .. }
-                | Self::Liquidate { .. }
-                | Self::WriteOff { .. }
-        ) {
-            4
-        } else {
-            0
+            | Self::Move { .. }
+            | Self::Liquidate { .. }
+            | Self::WriteOff { .. } => 4,
+            Self::Cancel { .. } => 5,
+            _ => 0,
         }
     }
 
     fn is_exit(&self) -> bool {
-        matches!(self, Self::Withdraw { .. })
+        matches!(self, Self::Withdraw { .. } | Self::Cancel { .. })
     }
 
     fn is_protective(&self) -> bool {

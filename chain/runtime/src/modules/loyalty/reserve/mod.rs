@@ -6,6 +6,7 @@ mod error;
 mod execute;
 mod money;
 mod parameters;
+mod positions;
 mod query;
 mod state;
 
@@ -20,8 +21,8 @@ pub use self::money::{
     withdrawal_fee,
 };
 pub use self::parameters::{DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
-pub use self::query::Backing;
 use self::query::Query;
+pub use self::query::{Backing, unreachable_money};
 pub use self::state::{BASKET, Listing, basket_account, withdrawals_account};
 use crate::exchange::within_limit;
 use crate::modules::prelude::*;
@@ -48,6 +49,7 @@ impl Module for Reserve {
     type Due = (u32, u64);
     type Event = ();
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -107,6 +109,10 @@ impl Module for Reserve {
             } => once(context, &reference, &body, |context| {
                 basket::write_off(context, &merchant, units)
             }),
+            Act::Cancel {
+                gateway,
+                withdrawal,
+            } => money::cancel(context, &gateway, withdrawal),
             Act::Pay { withdrawal } => money::decide(context, withdrawal, true),
             Act::Decline { withdrawal } => money::decide(context, withdrawal, false),
             Act::Mint {

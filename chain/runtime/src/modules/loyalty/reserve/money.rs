@@ -219,6 +219,24 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
     pay_income(context, &issuer, None, fee)
 }
 
+/// Cancels a withdrawal of the sender. Only a freeze keeps the gateway from paying it meanwhile.
+pub(super) fn cancel(context: &mut Context<'_, '_>, gateway: &AccountId, id: u64) -> Outcome {
+    let gateway = members::member(context, gateway)?.id;
+    let withdrawal = remove(context, gateway, id, false);
+    ensure(
+        withdrawal.is_some_and(|withdrawal| withdrawal.holder == context.sender),
+        Error::UnknownWithdrawal,
+    )?;
+
+    let is_frozen = context.is_suspended(&context.sender);
+    require(
+        context,
+        is_frozen,
+        "only a frozen holder cancels a withdrawal; ask the gateway to decline it",
+    )?;
+    Ok(context.void(id)?)
+}
+
 /// Returns the fee that is paid on top of a withdrawal, rounded up.
 pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
     u128::from(units)

@@ -4,7 +4,7 @@ use super::basket::{Valued, basket, redemption_cost};
 use super::money::{GATEWAYS, Gateway, PAID, WITHDRAWALS, Withdrawal};
 use super::state::BASKET;
 use crate::exchange::Market;
-use crate::members::MEMBERS;
+use crate::members::{MEMBERS, Role};
 use crate::modules::prelude::*;
 use crate::point::POINT;
 
@@ -58,6 +58,8 @@ pub(crate) enum Query {
         #[serde(with = "Decimal")]
         withdrawal: u64,
     },
+    /// The gateways that have money behind POINT, and cannot pay withdrawals.
+    Unreachable,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -68,6 +70,7 @@ pub(crate) enum Response {
     Withdrawals(Vec<Withdrawal>),
     Quote(#[serde(with = "MaybeDecimal")] Option<u64>),
     IsReturned(bool),
+    Unreachable(Vec<Gateway>),
 }
 
 pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, StateError> {
@@ -95,14 +98,36 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
     }))
 }
 
+/// Returns the gateways that have money behind POINT, but are frozen, revoked or no longer gateways.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read.
+#[doc(hidden)]
+pub fn unreachable_money(state: Reader<'_>) -> Result<Vec<Gateway>, StateError> {
+    let mut found = Vec::new();
+    for gateway in page(state, &GATEWAYS, 0..=u32::MAX.into(), MAX_SEARCHED)? {
+        let can_pay = state
+            .get(&MEMBERS, &gateway.account)?
+            .is_some_and(|member| member.check(Role::Gateway).is_ok());
+        if gateway.attested > 0 && !can_pay {
+            found.push(gateway);
+        }
+    }
+
+    found.truncate(PAGE);
+    Ok(found)
+}
+
 impl ModuleQuery for Query {
     type Response = Response;
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Backing { .. } | Self::IsReturned { .. } | Self::Quote { .. } => {
-                Audience::Everyone
-            }
+            Self::Unreachable
+            | Self::Backing { .. }
+            | Self::IsReturned { .. }
+            | Self::Quote { .. } => Audience::Everyone,
             Self::Withdrawals {
                 gateway, holder, ..
             } => Audience::Account(holder.unwrap_or(gateway)),
@@ -111,6 +136,7 @@ impl ModuleQuery for Query {
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
+            Self::Unreachable => Response::Unreachable(unreachable_money(state)?),
             Self::Backing { at_ms } => Response::Backing(backing(state, at_ms)?),
             Self::Withdrawals {
                 gateway,

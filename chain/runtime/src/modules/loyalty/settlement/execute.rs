@@ -85,6 +85,17 @@ pub(crate) fn check_standing(context: &Context<'_, '_>, merchant: &Member) -> Ou
     .map_or(Ok(()), |code| Err(Failure::of(code)))
 }
 
+/// Fails if the deposit has a shortfall, or does not cover the merchant's points.
+pub(crate) fn check_covered(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
+    let Ok(deposit) = load(context, merchant) else {
+        return Ok(());
+    };
+
+    let is_covered = deposit.cover_by_ms.is_none()
+        && deposit.open.closing >= super::liability::cover(context, merchant)?;
+    ensure(is_covered, Error::DepositOverdue)
+}
+
 pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
     let mut deposit = match load(context, merchant) {
         Ok(deposit) => deposit,
@@ -114,7 +125,7 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
 }
 
 pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
-    merchant.check_not_suspended()?;
+    merchant.check_not_frozen(context)?;
     let mut deposit = load(context, merchant)?;
     let excess = deposit.excess_over(super::liability::cover(context, merchant)?);
     if units > excess {

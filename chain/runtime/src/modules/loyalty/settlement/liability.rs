@@ -188,6 +188,27 @@ pub(crate) fn has_wound_down(state: &impl Source, merchant: &AccountId, now_ms: 
 
 /// Returns the liability of the open statement.
 pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Liability> {
+    liability_until(state, merchant, now_ms, claim_until_ms)
+}
+
+/// Returns what the deposit must cover if the merchant leaves now, or has left.
+pub(super) fn cover_on_leaving(
+    state: &impl Source,
+    merchant: &AccountId,
+    now_ms: u64,
+) -> Read<u64> {
+    let on_leaving =
+        |state: &_, merchant: &_| Ok(claim_until_ms(state, merchant)?.or(Some(u64::MAX)));
+    Ok(liability_until(state, merchant, now_ms, on_leaving)?.cover)
+}
+
+/// Like [`liability`], with the end of the claim period that `claim_until_ms` returns.
+fn liability_until<S: Source>(
+    state: &S,
+    merchant: &AccountId,
+    now_ms: u64,
+    claim_until_ms: fn(&S, &AccountId) -> Read<Option<u64>>,
+) -> Read<Liability> {
     let Some(program) = state.entry(&PROGRAMS, merchant)? else {
         return Ok(Liability::default());
     };

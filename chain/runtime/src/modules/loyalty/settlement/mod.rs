@@ -7,6 +7,7 @@ mod execute;
 mod liability;
 mod parameters;
 mod periods;
+mod positions;
 mod query;
 mod sales;
 mod state;
@@ -17,7 +18,7 @@ pub(crate) use self::cover::{
 };
 use self::error::Error;
 pub use self::execute::obstacle;
-pub(crate) use self::execute::{Posting, check_standing, post, record_sale};
+pub(crate) use self::execute::{Posting, check_covered, check_standing, post, record_sale};
 use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
 pub(crate) use self::liability::{Escrow, has_wound_down, refund_instead, unreserved};
 pub use self::liability::{LIABILITIES, Liability};
@@ -54,6 +55,7 @@ impl Module for Settlement {
     type Due = Due;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -157,6 +159,7 @@ impl Module for Settlement {
                 RESERVE_MODULE,
                 BILLS_MODULE,
                 CONTRACTS_MODULE,
+                MALL_MODULE,
             ]
             .contains(&caller) =>
             {

@@ -248,7 +248,7 @@ pub(super) fn pay(
     crate::growth::count_fee(context, merchant.account, None, fee)?;
     deposit.open.book(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
-    let is_frozen = context.is_active(Rule::Suspensions) && merchant.status == Status::Suspended;
+    let is_frozen = context.is_active(Rule::Suspensions) && merchant.is_frozen(context);
     let kept = if is_frozen {
         u64::MAX
     } else {

@@ -249,6 +249,10 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
         context.time.0 <= transfer.deadline_ms,
         Error::TransferExpired,
     )?;
+    if context.is_active(Rule::ModuleAccounts) {
+        context.check_account(&transfer.to)?;
+    }
+
     context.put(&CLAIMED, &(peer.chain, id), &());
     // A successor that began before protocol 4 knows only its own id.
     if link.trusted != peer.chain {

@@ -7,6 +7,7 @@
 mod action;
 mod error;
 mod execute;
+mod positions;
 mod query;
 mod state;
 
@@ -60,6 +61,7 @@ impl Module for Channels {
     type Due = NoDue;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = Section;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

@@ -48,6 +48,8 @@ pub enum Act {
     },
     /// As a session, casts the pseudonym's only vote, for the `option` with this index.
     Vote { purpose: PurposeId, option: u8 },
+    /// Returns what is left of the budget of one of the sender's purposes. The purpose stays open.
+    ReturnBudget { name: String },
 }
 
 impl Act {
@@ -68,6 +70,20 @@ pub(crate) enum Event {
     },
 }
 
+/// Whether a body is an action that a session sends.
+///
+/// Internal and unstable.
+#[doc(hidden)]
+pub fn is_of_session(body: &Body) -> bool {
+    let action = wmall_ledger::decode(&body.payload)
+        .ok()
+        .filter(|_| body.module == CREDENTIALS_MODULE);
+    matches!(
+        action,
+        Some(Act::Enrol(_) | Act::Pay { .. } | Act::Vote { .. })
+    )
+}
+
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
@@ -81,6 +97,9 @@ impl Action for Act {
                     "[Issue|Issued] credentials for {count} holders",
                     count = certificates.len()
                 )
+            }
+            Self::ReturnBudget { name } => {
+                say!("[Take|Took] back the budget of the purpose {name}", name)
             }
             Self::Open { name, .. } => say!("[Open|Opened] the purpose {name}", name),
             Self::Enrol(Enrol {
@@ -185,6 +204,18 @@ impl Action for Act {
             }
             _ => 0,
         }
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(self, Self::ReturnBudget { .. }) {
+            5
+        } else {
+            0
+        }
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::ReturnBudget { .. })
     }
 
     fn needs_permit(&self) -> bool {

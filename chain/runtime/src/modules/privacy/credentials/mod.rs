@@ -6,11 +6,12 @@
 mod action;
 mod error;
 mod issuing;
+mod positions;
 mod purposes;
 mod query;
 mod state;
 
-pub use self::action::Act;
+pub use self::action::{Act, is_of_session};
 use self::action::{Event, NAME};
 use self::error::Error;
 pub use self::purposes::Enrol;
@@ -37,6 +38,7 @@ impl Module for Credentials {
     type Due = PurposeId;
     type Event = Event;
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
@@ -49,6 +51,10 @@ impl Module for Credentials {
             } => issuing::apply(context, issuer, request, backup),
             Act::Certify { certificates } => issuing::certify(context, certificates),
             Act::Open { name, terms } => purposes::open(context, name, terms),
+            Act::ReturnBudget { name } => {
+                let owner = context.sender;
+                purposes::return_budget(context, &PurposeId { owner, name })
+            }
             Act::Enrol(enrol) => purposes::enrol(context, enrol),
             Act::Pay {
                 ref purpose,

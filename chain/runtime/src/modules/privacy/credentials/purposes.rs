@@ -10,7 +10,7 @@ use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
 
 const MAX_OPTIONS: usize = 16;
-const BUDGETS: &str = "budgets";
+pub(super) const BUDGETS: &str = "budgets";
 /// The number of predecessors that the chain had at a purpose's first enrolment. It is absent if there were none.
 const GENERATIONS: Table<PurposeId, u64> = Table::new(CREDENTIALS_MODULE, "generations");
 
@@ -96,7 +96,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
     Ok(())
 }
 
-/// Returns what is left of a closed purpose's budget to its owner.
+/// Returns what is left of a purpose's budget to its owner.
 pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Outcome {
     let mut purpose = context.get(&PURPOSES, id).ok_or(Error::PurposeClosed)?;
     let budgets = context.pot(BUDGETS);
@@ -180,6 +180,10 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
             if let Some(allowance) = &mut purpose.terms.allowance
                 && let Some(left) = allowance.budget.checked_sub(allowance.units)
             {
+                if context.is_active(Rule::Freezes) {
+                    context.check_not_frozen(&id.owner, allowance.asset)?;
+                }
+
                 let budgets = context.pot(BUDGETS);
                 context.transfer((&budgets, &session), allowance.asset, allowance.units)?;
                 allowance.budget = left;

@@ -31,6 +31,7 @@ impl Module for Private {
     type Due = NoDue;
     type Event = ();
     type Query = Query;
+    type Positions = NoPositions;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

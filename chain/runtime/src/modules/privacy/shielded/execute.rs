@@ -94,6 +94,8 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     if context.get(&FROZEN, &(asset, sender.prefix())).is_some() {
         return Err(Fault::Frozen.into());
     }
+    context.check_not_frozen(&sender, asset)?;
+
     let mut inputs = Vec::new();
     for id in &action.spend {
         let at = note_position(&sender, *id);

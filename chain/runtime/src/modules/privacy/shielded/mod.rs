@@ -7,6 +7,7 @@
 mod action;
 mod error;
 mod execute;
+mod positions;
 mod query;
 mod state;
 
@@ -37,6 +38,7 @@ impl Module for Shielded {
     type Due = NoDue;
     type Event = ();
     type Query = Query;
+    type Positions = Self;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {

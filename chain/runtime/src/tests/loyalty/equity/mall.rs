@@ -60,7 +60,7 @@ pub(super) fn list(merchant: u8, products: Vec<Listing>) -> Body {
     .body()
 }
 
-fn units(lines: &[(&str, u32)]) -> Vec<Units> {
+pub(super) fn units(lines: &[(&str, u32)]) -> Vec<Units> {
     lines
         .iter()
         .map(|(sku, quantity)| Units {
@@ -119,7 +119,7 @@ pub(super) fn object() -> Step {
     }
 }
 
-fn ruling(refund: u64, penalty: u64) -> Step {
+pub(super) fn ruling(refund: u64, penalty: u64) -> Step {
     Step::Rule {
         refund,
         penalty,
@@ -134,7 +134,7 @@ fn rate(sku: &str, stars: u8) -> Step {
     }
 }
 
-fn bid(merchant: u8, target: &Target, product: &str, units: u64) -> Body {
+pub(super) fn bid(merchant: u8, target: &Target, product: &str, units: u64) -> Body {
     Mall::Bid {
         merchant: account(merchant),
         target: target.clone(),
@@ -166,7 +166,7 @@ impl Chain {
         chain
     }
 
-    fn mall<T: serde::de::DeserializeOwned>(&self, query: Query) -> T {
+    pub(super) fn mall<T: serde::de::DeserializeOwned>(&self, query: Query) -> T {
         self.ask("mall", json!(query))
     }
 

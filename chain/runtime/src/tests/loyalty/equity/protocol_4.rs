@@ -1,8 +1,8 @@
 //! The rules of protocol 4, on chains that were upgraded to it.
 
 mod allowances;
-mod bridge;
-mod contracts;
+pub(super) mod bridge;
+pub(super) mod contracts;
 mod cover;
 mod every_action;
 mod governance;
@@ -15,9 +15,9 @@ use super::*;
 use crate::members::Right;
 use crate::recovery::{Act as Recovery, Guardians};
 
-const CAROL: u8 = 40;
-const DAVE: u8 = 41;
-const NEW_KEY: u8 = 42;
+pub(super) const CAROL: u8 = 40;
+pub(super) const DAVE: u8 = 41;
+pub(super) const NEW_KEY: u8 = 42;
 
 fn redeem(units: u64, reference: &str) -> Body {
     Points::Redeem {
@@ -29,15 +29,23 @@ fn redeem(units: u64, reference: &str) -> Body {
 }
 
 impl Chain {
-    pub(super) fn upgraded(mut self) -> Self {
-        while let protocol @ ..4 = Reader(&self.state).protocol().unwrap().0 {
-            self.ok(COUNCIL, self.upgrade(protocol + 1, &SEATS).body());
+    pub(super) fn upgraded(self) -> Self {
+        self.upgraded_to(4)
+    }
+
+    pub(in crate::tests::loyalty) fn upgraded_to(mut self, target: u16) -> Self {
+        while self.version() < target {
+            self.ok(COUNCIL, self.upgrade(self.version() + 1, &SEATS).body());
             self.pass(1);
         }
         self
     }
 
-    fn with(mut self, parameter: &str, value: u64) -> Self {
+    pub(super) fn version(&self) -> u16 {
+        Reader(&self.state).protocol().unwrap().0
+    }
+
+    pub(super) fn with(mut self, parameter: &str, value: u64) -> Self {
         self.ok(COUNCIL, set(parameter, value));
         self.ok(
             COUNCIL,
@@ -52,7 +60,7 @@ impl Chain {
     }
 
     /// Returns the name of the result, or of the reason for a skip.
-    fn outcome(&mut self, who: u8, key: u8, body: Body) -> String {
+    pub(in crate::tests::loyalty) fn outcome(&mut self, who: u8, key: u8, body: Body) -> String {
         let unsigned = self.by(who, body).unsigned;
         match self.one(signed(
             unsigned,

@@ -7,6 +7,41 @@ use wmall_ledger::{decode, show_key};
 use super::decision::is_handed_over;
 use crate::cmd::prelude::*;
 
+/// Rejects the upgrade to protocol 4 while an election can be open. That protocol counts the turnout of an
+/// election that began before it as zero, and a released protocol cannot change.
+async fn check_no_election(chain: &ChainClient) -> Outcome {
+    if !is_handed_over(chain).await {
+        return Ok(());
+    }
+    let Some(election) = chain.association().await?.election else {
+        return Ok(());
+    };
+
+    let parameters = chain.module_parameters().await?;
+    let waits = parameters
+        .iter()
+        .filter(|parameter| ["gov.voting_s", "gov.delay_s"].contains(&parameter.name.as_str()));
+    let now_ms = wmall_runtime::clock::now_ms();
+    let latest_ms = waits.fold(now_ms, |at_ms, wait| {
+        at_ms.saturating_add(wait.value.saturating_mul(1000))
+    });
+
+    let when = if now_ms < election.until_ms {
+        format!("is open until {}", time(election.until_ms))
+    } else if election.next_ms <= latest_ms {
+        format!(
+            "starts at {}, before the proposal is due",
+            time(election.next_ms)
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Failure::refused(format!(
+        "an election {when}, and the upgrade to protocol 4 would void its votes"
+    ))
+    .hint("propose the upgrade after that election has ended"))
+}
+
 /// Returns the decision that activates the next version, if enough validators announce support for it now.
 pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
     let seats = chain.validators().await?.seats;
@@ -32,6 +67,10 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
         return Err(Failure::check("invalid_draft", why)
             .hint("install a newer release on all validators first"));
     }
+    if current == 3 {
+        check_no_election(chain).await?;
+    }
+
     let protocol = current.saturating_add(1);
     let mut support = Vec::new();
     let mut lacking = Vec::new();

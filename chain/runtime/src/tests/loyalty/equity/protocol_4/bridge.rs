@@ -67,7 +67,7 @@ fn burnt(number: u64, units: u64) -> Attestation {
 }
 
 impl Chain {
-    fn bridged() -> Self {
+    pub(in crate::tests::loyalty::equity) fn bridged() -> Self {
         let mut chain = Self::listed(&[TEA]).upgraded().with("ledger.restricted", 1);
         let first = mandate(1, &[50, 51, 52, LIAR]);
         chain.ok(COUNCIL, appoint(first.clone()));
@@ -82,7 +82,11 @@ impl Chain {
         chain
     }
 
-    fn attest(&mut self, signers: &[u8], all: &[Attestation]) {
+    pub(in crate::tests::loyalty::equity) fn attest(
+        &mut self,
+        signers: &[u8],
+        all: &[Attestation],
+    ) {
         signers
             .iter()
             .for_each(|who| self.ok(*who, Evm::Attest(all.into()).body()));
@@ -92,7 +96,7 @@ impl Chain {
         Reader(&self.state).get(&BRIDGE, &()).unwrap().unwrap()
     }
 
-    fn sent(&mut self, units: u64) -> Option<Outbound> {
+    pub(in crate::tests::loyalty::equity) fn sent(&mut self, units: u64) -> Option<Outbound> {
         let from = self.bridge().transfers;
         self.code(TEA, send(units));
         self.ask::<Vec<OpenTransfer>>("evm", json!({ "open": { "from": from } }))

@@ -29,7 +29,12 @@ fn deploy(code: &[u8], arguments: &[&str]) -> Body {
     .body()
 }
 
-fn call(contract: u32, method: &str, arguments: &[&str], units: u64) -> Call {
+pub(in crate::tests::loyalty::equity) fn call(
+    contract: u32,
+    method: &str,
+    arguments: &[&str],
+    units: u64,
+) -> Call {
     Call {
         contract,
         method: method.into(),
@@ -41,13 +46,24 @@ fn call(contract: u32, method: &str, arguments: &[&str], units: u64) -> Call {
     }
 }
 
-fn send(call: Call, limit: u64, reference: &str) -> Body {
+pub(in crate::tests::loyalty::equity) fn send(call: Call, limit: u64, reference: &str) -> Body {
     Contracts::Call {
         call,
         limit,
         reference: reference.into(),
     }
     .body()
+}
+
+pub(in crate::tests::loyalty::equity) fn deploy_stamp_card() -> Body {
+    deploy(code!("stamp-card"), &["10", "2", "20"])
+}
+
+pub(in crate::tests::loyalty::equity) fn deploy_promotion() -> Body {
+    deploy(
+        code!("joint-promotion"),
+        &[&account(NOODLE).address(), "100", "10", "366"],
+    )
 }
 
 impl Chain {
@@ -60,7 +76,7 @@ impl Chain {
 
     fn with_contracts() -> Self {
         let mut chain = Self::consortium().upgraded().with("ledger.restricted", 1);
-        chain.ok(TEA, deploy(code!("stamp-card"), &["10", "2", "20"]));
+        chain.ok(TEA, deploy_stamp_card());
         chain.ok(NOODLE, deploy(code!("misbehave"), &[]));
         chain
     }

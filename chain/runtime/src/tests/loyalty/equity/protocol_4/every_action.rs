@@ -9,7 +9,7 @@ use crate::tests::recorded::samples;
 #[test]
 fn any_sequence_of_actions_keeps_the_invariants() {
     let samples = samples();
-    let open = Chain::with_shops().upgraded();
+    let open = Chain::with_shops().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     let starts = [open.copy().with("ledger.restricted", 1), open];
     #[expect(
         clippy::disallowed_methods,

@@ -533,7 +533,7 @@ impl Model {
 
 #[test]
 fn random_histories_of_protocol_4_match_the_model() {
-    let mut base = Chain::selling();
+    let mut base = Chain::selling().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     base.ok(TEA, list(TEA, vec![product("pin", 1, 20)]));
     let buyers = base.new_buyers(20);
     base.sell_to(buyers.map(|who| (who, vec![("pin", 1)])));

@@ -1,0 +1,82 @@
+//! The calls that freeze accounts, and that mark the accounts without a key.
+
+use super::Context;
+use super::governance::{MEMBERS_MODULE, RECOVERY_MODULE, SYSTEM_MODULES};
+use crate::accrual;
+use crate::fault::Fault;
+use crate::freeze::{self, FREEZES, FROZEN_CLAIMS, Freeze, SUSPENDED};
+use crate::ids::AccountId;
+use crate::module_account::{Intake, MODULE_ACCOUNTS};
+use crate::money;
+
+impl Context<'_, '_> {
+    /// Stops an account from sending, signing for others and paying, or lets it again. Needs protocol 4.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless the module is `members` or `recovery`.
+    pub fn set_suspended(&mut self, account: &AccountId, is_suspended: bool) -> Result<(), Fault> {
+        self.step(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
+
+        // Nobody could lift a suspension of the council.
+        if self.is_suspended(account) != is_suspended && *account != crate::genesis::council() {
+            let mut all = self.state.get(&SUSPENDED, &()).unwrap_or_default();
+            all.retain(|other| other != account);
+            all.extend(is_suspended.then_some(*account));
+            self.state.put(&SUSPENDED, &(), &all);
+        }
+        Ok(())
+    }
+
+    /// Freezes an account, or replaces the details of its freeze. Needs protocol 5.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::set_suspended`].
+    #[doc(hidden)]
+    pub fn freeze(&mut self, account: &AccountId, freeze: Freeze) -> Result<(), Fault> {
+        self.set_suspended(account, true)?;
+
+        if freeze::is_frozen(self.state, account) {
+            self.state.put(&FREEZES, account, &freeze);
+            if let Some(asset) = freeze.claims {
+                self.state.put(&FROZEN_CLAIMS, &asset, &());
+            }
+        }
+        Ok(())
+    }
+
+    /// Lifts a freeze, and lets the scheduled actions that have waited for it run. Needs protocol 5.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::set_suspended`].
+    #[doc(hidden)]
+    pub fn unfreeze(&mut self, account: &AccountId) -> Result<(), Fault> {
+        self.set_suspended(account, false)?;
+
+        if let Some(freeze) = self.state.get(&FREEZES, account) {
+            self.state.remove(FREEZES.key(account));
+            if let Some(asset) = freeze.claims {
+                self.state.remove(FROZEN_CLAIMS.key(&asset));
+            }
+            self.resume_postponed(0);
+        }
+        Ok(())
+    }
+
+    /// Marks an account of a module as one without a key. Needs protocol 5.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless the caller is that module or a system module.
+    #[doc(hidden)]
+    pub fn mark_account(&mut self, module: u16, name: &str, intake: Intake) -> Result<(), Fault> {
+        self.step(|this| this.module == module || SYSTEM_MODULES.contains(&this.module))?;
+
+        let account = money::pot(module, name);
+        accrual::stop_earning(self.state, self.time, &account);
+        self.state.put(&MODULE_ACCOUNTS, &account.prefix(), &intake);
+        Ok(())
+    }
+}

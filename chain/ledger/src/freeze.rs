@@ -1,0 +1,59 @@
+//! Frozen accounts. Nothing leaves them, and the claims on their money do not move.
+//!
+//! [`SUSPENDED`] is the flag. The context checks it for every debit, and a user's scheduled action
+//! that meets it waits until a freeze is lifted.
+
+use std::sync::LazyLock;
+
+use bincode::{Decode, Encode};
+
+use crate::ids::{AccountId, AssetId};
+use crate::keys::Key;
+use crate::state::Overlay;
+use crate::table::Table;
+
+/// The accounts that can neither send nor pay. One entry has them all, so that a block reads it once.
+/// From protocol 5 on, an account stays in it when its key is replaced, and can then send again.
+pub const SUSPENDED: Table<(), Vec<AccountId>> = Table::new(0, "suspended");
+
+/// The details of each freeze. Needs protocol 5. Internal and unstable.
+#[doc(hidden)]
+pub const FREEZES: Table<AccountId, Freeze> = Table::new(0, "freezes");
+
+/// The assets that are claims on a frozen account.
+pub(crate) const FROZEN_CLAIMS: Table<AssetId, ()> = Table::new(0, "frozen-claims");
+
+/// The details of a freeze. Internal and unstable.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Freeze {
+    /// The time at which the account was frozen.
+    pub since_ms: u64,
+    /// The asset whose holders have a claim on the account's money, such as a merchant's points.
+    pub claims: Option<AssetId>,
+    /// Whether the key has been replaced since. Such a key can undo what the earlier key left open.
+    pub has_new_key: bool,
+}
+
+fn frozen_accounts(state: &Overlay<'_>) -> Vec<AccountId> {
+    static KEY: LazyLock<Key> = LazyLock::new(|| SUSPENDED.key(&()));
+    state.read(&KEY).unwrap_or_default()
+}
+
+pub(crate) fn is_frozen(state: &Overlay<'_>, account: &AccountId) -> bool {
+    frozen_accounts(state).contains(account)
+}
+
+/// Whether an account is frozen, and still has the key that it had then.
+pub(crate) fn is_locked_out(state: &Overlay<'_>, account: &AccountId) -> bool {
+    is_frozen(state, account)
+        && !state
+            .get(&FREEZES, account)
+            .is_some_and(|freeze| freeze.has_new_key)
+}
+
+/// Whether a freeze keeps an asset from leaving an account.
+pub(crate) fn blocks(state: &Overlay<'_>, account: &AccountId, asset: AssetId) -> bool {
+    let frozen = frozen_accounts(state);
+    frozen.contains(account) || !frozen.is_empty() && state.get(&FROZEN_CLAIMS, &asset).is_some()
+}

@@ -1,0 +1,318 @@
+//! What an account holds or owes in the modules, and how each of these positions ends.
+//!
+//! Each module declares its positions once. The audit compares them with the balances of the
+//! module's accounts, a member cannot leave with a debt, and clients list and close them.
+
+use std::collections::BTreeMap;
+
+use wmall_ledger::{Intake, ScheduledAction};
+
+use super::erased::AnyModule;
+use super::prelude::*;
+use super::registry::{Modules, Registry};
+
+/// The most entries of one table that a query searches for one account's positions.
+const MAX_SEARCHED: usize = 100_000;
+/// The most positions in the response to a query.
+const MAX_LISTED: usize = 1000;
+
+/// The money that a module keeps for others, and the debts that it records.
+pub(crate) trait Positions {
+    const ACCOUNTS: &[ModuleAccount] = &[];
+
+    /// Adds what the listing's owners hold in the module.
+    fn list(listing: &mut Listing<'_>) -> Read<()>;
+
+    /// Returns what an account must settle before it can leave the consortium.
+    fn debt(_: &impl Source, _: &AccountId, _now_ms: u64) -> Read<Option<OpenPosition>> {
+        Ok(None)
+    }
+}
+
+/// The declaration of a module in which nobody can hold or owe anything.
+pub(crate) struct NoPositions;
+
+impl Positions for NoPositions {
+    fn list(_: &mut Listing<'_>) -> Read<()> {
+        Ok(())
+    }
+}
+
+/// An account of a module, for which no key signs.
+#[derive(Clone, Copy)]
+pub(crate) struct ModuleAccount {
+    pub(crate) name: &'static str,
+    /// The name that people see.
+    pub(crate) title: &'static str,
+    pub(crate) intake: Intake,
+}
+
+impl ModuleAccount {
+    /// An account that takes only the payments that its module books.
+    pub(crate) const fn booked(name: &'static str, title: &'static str) -> Self {
+        Self {
+            name,
+            title,
+            intake: Intake::Booked,
+        }
+    }
+
+    /// An account from which a decision can pay out any balance.
+    pub(crate) const fn open(name: &'static str, title: &'static str) -> Self {
+        Self {
+            name,
+            title,
+            intake: Intake::Open,
+        }
+    }
+}
+
+/// An action with which an account ends a position.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ClosingAction {
+    /// The number of the action's module.
+    pub module: u16,
+    /// The encoded action.
+    #[serde(with = "Base64")]
+    pub payload: Vec<u8>,
+}
+
+impl ClosingAction {
+    /// Returns the action as a transaction body.
+    pub fn body(&self) -> Body {
+        Body {
+            module: self.module,
+            payload: self.payload.clone(),
+        }
+    }
+}
+
+/// An amount that an account holds in a module, apart from its balances, or that it owes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct OpenPosition {
+    /// What it is.
+    pub description: Message,
+    /// The asset.
+    pub asset: AssetId,
+    /// The amount. It is 0 for a hidden note.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// Whether the account owes the amount.
+    pub is_debt: bool,
+    /// Whether the amount is on its way to another party. A recovered account should review it.
+    pub is_outgoing: bool,
+    /// The account's own next step towards getting the amount back, or settling the debt.
+    pub action: Option<ClosingAction>,
+    /// When the position ends or advances by itself, in milliseconds since the Unix epoch.
+    pub due_ms: Option<u64>,
+}
+
+impl OpenPosition {
+    pub(crate) fn new(description: Message, asset: AssetId, units: u64) -> Self {
+        Self {
+            description,
+            asset,
+            units,
+            is_debt: false,
+            is_outgoing: false,
+            action: None,
+            due_ms: None,
+        }
+    }
+
+    pub(crate) fn owed(self) -> Self {
+        Self {
+            is_debt: true,
+            ..self
+        }
+    }
+
+    pub(crate) fn outgoing(self) -> Self {
+        Self {
+            is_outgoing: true,
+            ..self
+        }
+    }
+
+    pub(crate) fn closed_by(self, action: impl Into<Option<Body>>) -> Self {
+        let action = action
+            .into()
+            .map(|Body { module, payload }| ClosingAction { module, payload });
+        Self { action, ..self }
+    }
+
+    pub(crate) fn due(self, due_ms: impl Into<Option<u64>>) -> Self {
+        Self {
+            due_ms: due_ms.into(),
+            ..self
+        }
+    }
+}
+
+/// The open positions of one account.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct OpenPositions {
+    /// Up to 1,000 positions, by module.
+    pub positions: Vec<OpenPosition>,
+    /// Whether there may be more, because there are that many, or a table has over 100,000 entries.
+    pub is_partial: bool,
+    /// Whether the account is frozen.
+    pub is_frozen: bool,
+}
+
+/// Whose positions are listed.
+#[derive(Clone, Copy)]
+enum Owners<'a> {
+    One(AccountId),
+    /// Everybody. A table that cannot be scanned is read for these members.
+    All(&'a [AccountId]),
+}
+
+/// Collects positions from the modules.
+pub(crate) struct Listing<'a> {
+    pub(crate) state: Reader<'a>,
+    pub(crate) now_ms: u64,
+    owners: Owners<'a>,
+    frozen: Vec<AccountId>,
+    found: OpenPositions,
+    /// The sum of the positions in each module account and asset.
+    totals: BTreeMap<(AccountId, AssetId), u128>,
+}
+
+impl<'a> Listing<'a> {
+    fn new(state: Reader<'a>, owners: Owners<'a>, now_ms: u64) -> Read<Self> {
+        Ok(Self {
+            state,
+            now_ms,
+            owners,
+            frozen: state
+                .get(&wmall_ledger::SUSPENDED, &())?
+                .unwrap_or_default(),
+            found: OpenPositions::default(),
+            totals: BTreeMap::new(),
+        })
+    }
+
+    /// Returns the account that a query asks about, or `None` in an audit.
+    pub(crate) fn owner(&self) -> Option<AccountId> {
+        match self.owners {
+            Owners::One(owner) => Some(owner),
+            Owners::All(_) => None,
+        }
+    }
+
+    /// Returns the accounts for which to read a table that cannot be scanned.
+    pub(crate) fn accounts(&self) -> Vec<AccountId> {
+        match self.owners {
+            Owners::One(owner) => vec![owner],
+            Owners::All(members) => members.to_vec(),
+        }
+    }
+
+    /// Returns `action` if the account is frozen, which lets its new key undo more than it otherwise could.
+    pub(crate) fn if_frozen(&self, account: &AccountId, action: Body) -> Option<Body> {
+        self.frozen.contains(account).then_some(action)
+    }
+
+    fn bounded<T>(&mut self, read: impl FnOnce(usize) -> Read<Vec<T>>) -> Read<Vec<T>> {
+        let max = self.owner().map_or(usize::MAX, |_| MAX_SEARCHED);
+        let found = read(max)?;
+        self.found.is_partial |= found.len() >= max;
+        Ok(found)
+    }
+
+    pub(crate) fn scan<V: Encode + Decode<()>>(
+        &mut self,
+        table: &Table<Position, V>,
+        range: std::ops::RangeInclusive<u128>,
+    ) -> Read<Vec<(Position, V)>> {
+        let state = self.state;
+        self.bounded(|max| state.scan(table, range, max))
+    }
+
+    pub(crate) fn scan_all<V: Encode + Decode<()>>(
+        &mut self,
+        table: &Table<Position, V>,
+    ) -> Read<Vec<(Position, V)>> {
+        self.scan(table, 0..=u128::MAX)
+    }
+
+    /// Returns a module's scheduled actions with their decoded payloads.
+    pub(crate) fn scheduled<T: Decode<()>>(
+        &mut self,
+        module: u16,
+    ) -> Read<Vec<(ScheduledAction, T)>> {
+        let state = self.state;
+        let all = self.bounded(|max| state.scheduled(max))?;
+        let own = |action: ScheduledAction| act_in(module, &action.body).map(|due| (action, due));
+        Ok(all.into_iter().filter_map(own).collect())
+    }
+
+    /// Adds a position of `owner` whose units are in the account `kept_in`. An empty one is left out.
+    pub(crate) fn add(&mut self, owner: AccountId, kept_in: AccountId, position: OpenPosition) {
+        if position.units > 0 {
+            let total = self.totals.entry((kept_in, position.asset)).or_default();
+            *total = total.saturating_add(position.units.into());
+            self.add_unaudited(owner, position);
+        }
+    }
+
+    /// Adds a position whose units are hidden, or may already have left this chain.
+    pub(crate) fn add_unaudited(&mut self, owner: AccountId, position: OpenPosition) {
+        if self.owner() != Some(owner) {
+            return;
+        }
+        if self.found.positions.len() < MAX_LISTED {
+            self.found.positions.push(position);
+        } else {
+            self.found.is_partial = true;
+        }
+    }
+}
+
+/// Returns all that an account holds and owes in the modules.
+pub(crate) fn of_account(state: Reader<'_>, owner: AccountId, now_ms: u64) -> Read<OpenPositions> {
+    let mut listing = Listing::new(state, Owners::One(owner), now_ms)?;
+    for module in Modules::ALL {
+        (module.list_positions)(&mut listing)?;
+        if let Some(debt) = (module.debt)(&state, &owner, now_ms)? {
+            listing.add_unaudited(owner, debt);
+        }
+    }
+
+    Ok(OpenPositions {
+        is_frozen: listing.frozen.contains(&owner),
+        ..listing.found
+    })
+}
+
+/// Returns the first debt that keeps an account from leaving.
+pub(crate) fn first_debt(
+    context: &Context<'_, '_>,
+    account: &AccountId,
+) -> Read<Option<OpenPosition>> {
+    let debt = |module: &AnyModule| (module.debt_in_block)(context, account).transpose();
+    Modules::ALL.iter().find_map(debt).transpose()
+}
+
+/// Returns the first account that has less than all positions in it, with the asset.
+pub(crate) fn first_uncovered(
+    state: Reader<'_>,
+    members: &[AccountId],
+) -> Read<Option<(AccountId, AssetId)>> {
+    // At this time, nothing has accrued beyond what the state records.
+    let mut listing = Listing::new(state, Owners::All(members), 0)?;
+    for module in Modules::ALL {
+        (module.list_positions)(&mut listing)?;
+    }
+
+    for ((account, asset), total) in listing.totals {
+        if balance(state, &account, asset)? < total {
+            return Ok(Some((account, asset)));
+        }
+    }
+    Ok(None)
+}

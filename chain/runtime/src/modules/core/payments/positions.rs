@@ -1,0 +1,27 @@
+//! Holds, which belong to their payers until they are captured.
+
+use super::Act;
+use super::Payments;
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+use wmall_ledger::{HOLDS, held};
+
+impl Positions for Payments {
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        let mut holds = listing.scan_all(&HOLDS)?;
+        holds.retain(|(_, hold)| hold.module == PAYMENTS_MODULE);
+
+        for (Position(id), wmall_ledger::Hold { terms, .. }) in holds {
+            let hold = id as u64;
+            let description = message!("Hold {hold} for {to}", hold, to = terms.payee);
+            let void = listing.if_frozen(&terms.payer, Act::Void { hold }.body());
+
+            let position = OpenPosition::new(description, terms.asset, terms.units)
+                .outgoing()
+                .closed_by(void)
+                .due(terms.until_ms);
+            listing.add(terms.payer, held(), position);
+        }
+        Ok(())
+    }
+}

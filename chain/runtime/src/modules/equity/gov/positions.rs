@@ -1,0 +1,59 @@
+//! Locked WMALL, and the deposits of proposals.
+
+use super::Gov;
+use super::{Act, CANDIDATES, LOCKED, PROPOSALS, Stage};
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+use crate::wmall::{LOCKS, PROPOSAL_DEPOSITS, WMALL};
+
+impl Positions for Gov {
+    const ACCOUNTS: &[ModuleAccount] = &[
+        ModuleAccount::booked(LOCKS, "the locked WMALL"),
+        ModuleAccount::booked(PROPOSAL_DEPOSITS, "the deposits of proposals"),
+    ];
+
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        let state = listing.state;
+        let Some(wmall) = state.get(&WMALL, &())? else {
+            return Ok(());
+        };
+        let candidates = state.get(&CANDIDATES, &())?.unwrap_or_default();
+
+        for member in listing.accounts() {
+            let Some(lock) = state.get(&LOCKED, &member)? else {
+                continue;
+            };
+            // A stake stays locked until its seat has ended.
+            let step = match candidates
+                .iter()
+                .find(|candidate| candidate.member == member)
+            {
+                Some(candidate) => (!candidate.is_retiring).then_some(Act::Retire),
+                None => Some(Act::Lock { units: 0 }),
+            };
+
+            let locked = OpenPosition::new(message!("Locked WMALL"), wmall, lock.locked)
+                .closed_by(step.map(|step| step.body()));
+            let unlocking = OpenPosition::new(message!("Unlocking WMALL"), wmall, lock.unlocking)
+                .due(lock.unlock_ms);
+            for position in [locked, unlocking] {
+                listing.add(member, pot(GOV_MODULE, LOCKS), position);
+            }
+        }
+
+        for (_, proposal) in listing.scan_all(&PROPOSALS)? {
+            if proposal.stage == Stage::Voting {
+                let description =
+                    message!("Deposit of proposal {proposal}", proposal = proposal.id);
+                let position =
+                    OpenPosition::new(description, wmall, proposal.deposit).due(proposal.until_ms);
+                listing.add(
+                    proposal.proposer,
+                    pot(GOV_MODULE, PROPOSAL_DEPOSITS),
+                    position,
+                );
+            }
+        }
+        Ok(())
+    }
+}

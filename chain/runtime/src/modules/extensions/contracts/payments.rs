@@ -1,0 +1,115 @@
+//! Who has paid a contract, and the return of those payments. Needs protocol 5.
+//!
+//! An owner can return to each payer only what that payer's calls have left in the contract, and
+//! the contract has not paid back.
+
+use wmall_ledger::{Intake, TableKey};
+
+use super::action::Funds;
+use super::error::Error;
+use super::state::{CONTRACTS, Contract};
+use crate::modules::prelude::*;
+use crate::settlement::move_cover;
+
+/// What each account has paid to a contract in an asset, less what it got back, and what its own calls passed on.
+pub(super) const PAYMENTS: Table<Position, (AccountId, Funds)> =
+    Table::new(CONTRACTS_MODULE, "payments");
+
+/// Changes what an account has paid, and returns the earlier amount.
+pub(super) fn update(
+    context: &mut Context<'_, '_>,
+    contract: u32,
+    payer: AccountId,
+    asset: AssetId,
+    change: impl FnOnce(u64) -> u64,
+) -> u64 {
+    if !context.is_active(Rule::ContractPayments) {
+        return 0;
+    }
+
+    let at = position(contract, u128::from_be_bytes((payer, asset).suffix()));
+    let before = context
+        .get(&PAYMENTS, &at)
+        .map_or(0, |(_, funds)| funds.units);
+    match change(before) {
+        units if units == before => {}
+        0 => context.delete(&PAYMENTS, &at),
+        units => context.put(&PAYMENTS, &at, &(payer, Funds { asset, units })),
+    }
+    before
+}
+
+fn own_contract(context: &Context<'_, '_>, id: u32) -> Outcome<Contract> {
+    let contract = Contract::load(context, id)?;
+    ensure(contract.owner == context.sender, Error::NotOwner).map(|()| contract)
+}
+
+pub(super) fn stop(context: &mut Context<'_, '_>, id: u32) -> Outcome {
+    let contract = own_contract(context, id)?;
+    require(
+        context,
+        !contract.is_approved,
+        "votes depend on an approved script; the seats must withdraw their approval first",
+    )?;
+
+    Contract {
+        is_enabled: false,
+        ..contract
+    }
+    .save(context);
+    Ok(())
+}
+
+/// Pays from a disabled contract for its owner, up to what the recipient has paid.
+pub(super) fn give_back(
+    context: &mut Context<'_, '_>,
+    id: u32,
+    to: AccountId,
+    funds: Funds,
+) -> Outcome {
+    let contract = own_contract(context, id)?;
+    context.check_not_frozen(&contract.owner, funds.asset)?;
+
+    let paid = pay_out(context, &contract, to, funds)?;
+    ensure(
+        funds.units <= paid,
+        Error::AbovePayments {
+            paid: amount(&funds.asset, &paid),
+        },
+    )
+}
+
+/// Pays from a disabled contract, and returns what the recipient had paid.
+pub(super) fn pay_out(
+    context: &mut Context<'_, '_>,
+    contract: &Contract,
+    to: AccountId,
+    Funds { asset, units }: Funds,
+) -> Outcome<u64> {
+    ensure(!contract.is_enabled, Error::StillEnabled)?;
+    require(context, units > 0, AMOUNT_RULE)?;
+    context.check_account(&to)?;
+
+    let from = context.pot(&contract.id.to_string());
+    pay(context, &from, &to, asset, units)?;
+    move_cover(context, asset, from, Some(to), units)?;
+    Ok(update(context, contract.id, to, asset, |paid| {
+        paid.saturating_sub(units)
+    }))
+}
+
+/// Marks the accounts of a page of earlier contracts. They keep taking plain transfers, on which
+/// their owners' programs may rely.
+pub(super) fn migrate(context: &mut Context<'_, '_>, from: u32) -> Outcome {
+    const BATCH: usize = 64;
+
+    let page = context.scan(&CONTRACTS, from.into()..=u32::MAX.into(), BATCH);
+    if page.len() == BATCH {
+        context.schedule_system(context.time, encode(&from.saturating_add(BATCH as u32)));
+    }
+
+    for (_, contract) in page {
+        context.mark_account(CONTRACTS_MODULE, &contract.id.to_string(), Intake::Open)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,51 @@
+//! The payments that a contract still has, and that its owner can return.
+
+use super::Contracts;
+use super::payments::PAYMENTS;
+use super::{Act, CONTRACTS, Funds, account_of};
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+
+impl Positions for Contracts {
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        // A contract may have paid any part of a payment on, so no sum can be audited.
+        let Some(owner) = listing.owner() else {
+            return Ok(());
+        };
+        let state = listing.state;
+
+        let mut contracts = listing.scan_all(&CONTRACTS)?;
+        contracts.retain(|(_, contract)| contract.owner == owner);
+        for (_, contract) in contracts {
+            let id = contract.id;
+            let mut left = std::collections::BTreeMap::new();
+
+            for (_, (to, Funds { asset, units })) in listing.scan(&PAYMENTS, positions(id, 0))? {
+                let balance = balance(state, &account_of(id), asset)? as u64;
+                let left = left.entry(asset).or_insert(balance);
+                let units = units.min(*left);
+                *left = left.saturating_sub(units);
+
+                let action = match contract.is_enabled {
+                    true => Act::Stop { contract: id },
+                    false => Act::Return {
+                        contract: id,
+                        to,
+                        funds: Funds { asset, units },
+                    },
+                };
+                let description = message!(
+                    "Payment of {payer} in contract {contract}",
+                    payer = to,
+                    contract = id
+                );
+                listing.add(
+                    owner,
+                    account_of(id),
+                    OpenPosition::new(description, asset, units).closed_by(action.body()),
+                );
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,30 @@
+//! Transfers to the EVM chain that are neither minted nor refunded.
+
+use super::Evm;
+use super::TRANSFERS;
+use super::state::{LOCKED, OPEN};
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+use crate::wmall::WMALL;
+
+impl Positions for Evm {
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(LOCKED, "the EVM bridge")];
+
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        let state = listing.state;
+
+        for (_, (id, sender)) in listing.scan_all(&OPEN)? {
+            let Some((transfer, wmall)) = state.get(&TRANSFERS, &id)?.zip(state.get(&WMALL, &())?)
+            else {
+                continue;
+            };
+
+            let description = message!("Transfer to {to} on the EVM chain", to = &transfer.to);
+            let position = OpenPosition::new(description, wmall, transfer.units)
+                .outgoing()
+                .due(transfer.deadline_s.saturating_mul(1000));
+            listing.add(sender, pot(EVM_MODULE, LOCKED), position);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,102 @@
+//! Refunds of orders and bills. Needs protocol 5.
+
+use super::error::Error;
+use super::state::{Bill, PAYMENTS, REFUNDED};
+use crate::mall::Units;
+use crate::members::{self, Right};
+use crate::modules::prelude::*;
+use crate::point::{in_point, point};
+use crate::{points, settlement};
+
+/// What a merchant gives back for an order or a bill. Without lines and an amount, that is all that is left.
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(default)]
+pub struct Refund {
+    /// The goods that the buyer no longer pays for. A bill has none.
+    pub lines: Vec<Units>,
+    /// The amount, in the unit of the payment, if it is not the price of the lines.
+    #[serde(with = "MaybeDecimal")]
+    pub units: Option<u64>,
+    /// Whether the lines' units become available again.
+    pub restock: bool,
+    /// The sender's id for the refund, which counts once. It is optional.
+    pub reference: String,
+}
+
+impl Refund {
+    /// Returns the amount: the stated one, or else `price`. `show` formats what is `left` of the payment.
+    pub(crate) fn amount(
+        &self,
+        price: u64,
+        left: u64,
+        show: impl FnOnce(&u64) -> Part,
+    ) -> Outcome<u64> {
+        let units = self.units.unwrap_or(price);
+        let has_effect = units > 0 || !self.lines.is_empty();
+        ensure(
+            has_effect && units <= left,
+            Error::AbovePayment { left: show(&left) },
+        )?;
+        Ok(units)
+    }
+
+    /// Pays a refund in POINT from the sender's own account, after the merchant has received the payment.
+    pub(crate) fn pay(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
+        let sender = context.sender;
+        pay(context, &sender, to, point(context)?, units)
+    }
+
+    pub(crate) fn describe(&self, what: Message, amount: impl FnOnce(&u64) -> Part) -> Description {
+        let lines = self
+            .lines
+            .iter()
+            .map(|Units { sku, quantity }| message!("{quantity} × {sku}", quantity, sku));
+        let part = match self.units {
+            Some(units) => amount(&units),
+            None if self.lines.is_empty() => message!("the rest").into(),
+            None => Part::list(lines),
+        };
+        say!("[Refund|Refunded] {part} of {what}", part, what).reference(&self.reference)
+    }
+}
+
+impl Bill {
+    pub(super) fn show(&self, units: &u64) -> Part {
+        if self.in_points {
+            points_of(&self.merchant, units)
+        } else {
+            in_point(units)
+        }
+    }
+}
+
+/// Refunds a bill in what was paid: a till gives points back, and finance staff pay POINT.
+pub(super) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund) -> Outcome {
+    let right = if bill.in_points {
+        Right::Till
+    } else {
+        Right::Finance
+    };
+    let merchant = members::authorize(context, &bill.merchant, right)?;
+    let payer = context.get(&PAYMENTS, bill).ok_or(Error::BillUnpaid)?.payer;
+    ensure(payer != context.sender, members::Error::NoRight)?;
+    require(
+        context,
+        refund.lines.is_empty(),
+        "a bill has no lines; give an amount",
+    )?;
+
+    let before = context.get(&REFUNDED, bill).unwrap_or(0);
+    let left = bill.units.saturating_sub(before);
+    let units = refund.amount(left, left, |left| bill.show(left))?;
+    context.put(&REFUNDED, bill, &add(before, units)?);
+
+    if !bill.in_points {
+        return Refund::pay(context, &payer, units);
+    }
+    settlement::check_standing(context, &merchant)?;
+    members::spend(context, &bill.merchant, units)?;
+    points::award_purchase(context, &bill.merchant, &payer, units)
+}

@@ -1,0 +1,48 @@
+//! The value that a recent cut of its rate has taken from a merchant's customers.
+
+use super::Exchange;
+use super::parameters::CUT_NOTICE;
+use super::rate::{CUTS, as_price};
+use super::{Price, RATES};
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+use crate::point::POINT;
+use crate::points::PROGRAMS;
+
+impl Positions for Exchange {
+    fn list(_: &mut Listing<'_>) -> Read<()> {
+        Ok(())
+    }
+
+    fn debt(state: &impl Source, account: &AccountId, now_ms: u64) -> Read<Option<OpenPosition>> {
+        let Some(cut) = state.entry(&CUTS, account)? else {
+            return Ok(None);
+        };
+        let until_ms = cut
+            .at_ms
+            .saturating_add(state.value(&CUT_NOTICE)?.saturating_mul(1000));
+        let found = state
+            .entry(&RATES, account)?
+            .zip(state.entry(&PROGRAMS, account)?)
+            .zip(state.entry(&POINT, &())?);
+        let Some(((rate, program), point)) = found.filter(|_| now_ms < until_ms) else {
+            return Ok(None);
+        };
+
+        let lowest = rate.at(now_ms).price.min(rate.at(u64::MAX).price);
+        let loss = Price::new(cut.from_price.saturating_sub(lowest), program.decimals, BPS);
+        let units = loss
+            .proceeds(state.supply(program.asset)?)
+            .unwrap_or(u64::MAX);
+
+        let description = message!(
+            "Recent cut of the rate, until the rate is {price} again",
+            price = as_price(&cut.from_price)
+        );
+        Ok((units > 0).then(|| {
+            OpenPosition::new(description, point, units)
+                .owed()
+                .due(until_ms)
+        }))
+    }
+}

@@ -1,0 +1,40 @@
+//! The points of a wallet that are pending, or under its linked member numbers.
+
+use super::Points;
+use super::state::CUSTODY;
+use super::{Act, CARDS, Customer, MERCHANTS, PENDING_UNITS, members_account, query};
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+
+impl Positions for Points {
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(CUSTODY, "the member numbers")];
+
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        // Most member numbers have no account, so the module's invariant audits them instead.
+        let Some(owner) = listing.owner() else {
+            return Ok(());
+        };
+        let state = listing.state;
+
+        for (Position(id), merchant) in listing.scan_all(&MERCHANTS)? {
+            let asset = AssetId(id as u32);
+            if let Some(units) =
+                state.get(&PENDING_UNITS, &Customer::Account(owner).position(asset))?
+            {
+                let description = message!("Pending awards of {merchant}", merchant);
+                listing.add_unaudited(owner, OpenPosition::new(description, asset, units));
+            }
+
+            if let Some(member) = query::link(state, &merchant, owner)? {
+                let card = state
+                    .get(&CARDS, &Customer::Member(member).position(asset))?
+                    .unwrap_or_default();
+                let description = message!("Linked member number of {merchant}", merchant);
+                let position = OpenPosition::new(description, asset, card.balance)
+                    .closed_by(Act::AcceptLink { merchant }.body());
+                listing.add(owner, members_account(), position);
+            }
+        }
+        Ok(())
+    }
+}

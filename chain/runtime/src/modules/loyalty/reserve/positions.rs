@@ -1,0 +1,62 @@
+//! Open withdrawals, and the money that gateways owe to the holders of POINT.
+
+use super::Reserve;
+use super::state::{ISSUER, POT};
+use super::{Act, GATEWAYS, WITHDRAWALS};
+use crate::framework::positions::Listing;
+use crate::members::MEMBERS;
+use crate::modules::prelude::*;
+use crate::point::POINT;
+use wmall_ledger::{HOLDS, held};
+
+impl Positions for Reserve {
+    const ACCOUNTS: &[ModuleAccount] = &[
+        ModuleAccount::booked(POT, "the basket"),
+        ModuleAccount::booked(ISSUER, "the withdrawals"),
+    ];
+
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        let state = listing.state;
+
+        for (at, withdrawal) in listing.scan_all(&WITHDRAWALS)? {
+            // The ledger returns an expired hold just before its withdrawal is removed.
+            let hold = state.get(&HOLDS, &Position(withdrawal.id.into()))?;
+            let Some((hold, gateway)) = hold.zip(state.get(&GATEWAYS, &group_of(at))?) else {
+                continue;
+            };
+
+            let gateway = gateway.account;
+            let description = message!(
+                "Withdrawal {withdrawal} at {gateway}",
+                withdrawal = withdrawal.id,
+                gateway
+            );
+            let cancel = Act::Cancel {
+                gateway,
+                withdrawal: withdrawal.id,
+            };
+            let position = OpenPosition::new(description, hold.terms.asset, hold.terms.units)
+                .outgoing()
+                .closed_by(listing.if_frozen(&withdrawal.holder, cancel.body()))
+                .due(withdrawal.until_ms);
+            listing.add(withdrawal.holder, held(), position);
+        }
+        Ok(())
+    }
+
+    fn debt(state: &impl Source, account: &AccountId, _: u64) -> Read<Option<OpenPosition>> {
+        let Some((member, point)) = state
+            .entry(&MEMBERS, account)?
+            .zip(state.entry(&POINT, &())?)
+        else {
+            return Ok(None);
+        };
+
+        let gateway = state
+            .entry(&GATEWAYS, &Position(member.id.into()))?
+            .filter(|gateway| gateway.attested > 0);
+        let description =
+            || message!("Money behind POINT, until holders withdraw it or the council moves it");
+        Ok(gateway.map(|gateway| OpenPosition::new(description(), point, gateway.attested).owed()))
+    }
+}

@@ -1,0 +1,69 @@
+//! A merchant's deposit, and the points that it does not cover.
+
+use super::Settlement;
+use super::liability::{cover_on_leaving, liability};
+use super::state::POT;
+use super::{Act, DEPOSITS, deposits_account};
+use crate::framework::positions::Listing;
+use crate::members::MEMBERS;
+use crate::modules::prelude::*;
+use crate::point::POINT;
+
+impl Positions for Settlement {
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(POT, "the deposits")];
+
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        let state = listing.state;
+        let Some(point) = state.get(&POINT, &())? else {
+            return Ok(());
+        };
+
+        for merchant in listing.accounts() {
+            let id = state
+                .get(&MEMBERS, &merchant)?
+                .map_or(0, |member| member.id);
+            let Some(deposit) = state.get(&DEPOSITS, &Position(id.into()))? else {
+                continue;
+            };
+
+            let mut position = OpenPosition::new(message!("Deposit"), point, deposit.open.closing)
+                .due(deposit.open.until_ms);
+            if listing.owner().is_some() {
+                let units =
+                    deposit.excess_over(liability(&state, &merchant, listing.now_ms)?.cover);
+                let withdraw = Act::Withdraw {
+                    merchant,
+                    units,
+                    reference: String::new(),
+                };
+                position = position.closed_by((units > 0).then(|| withdraw.body()));
+            }
+            listing.add(merchant, deposits_account(), position);
+        }
+        Ok(())
+    }
+
+    fn debt(state: &impl Source, account: &AccountId, now_ms: u64) -> Read<Option<OpenPosition>> {
+        let Some((member, point)) = state
+            .entry(&MEMBERS, account)?
+            .zip(state.entry(&POINT, &())?)
+        else {
+            return Ok(None);
+        };
+        let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
+        let balance = deposit.map_or(0, |deposit| deposit.open.closing);
+        let units = cover_on_leaving(state, account, now_ms)?.saturating_sub(balance);
+
+        let description = message!("Outstanding points that the deposit does not cover");
+        let pay_in = Act::Deposit {
+            merchant: *account,
+            units,
+            reference: String::new(),
+        };
+        Ok((units > 0).then(|| {
+            OpenPosition::new(description, point, units)
+                .owed()
+                .closed_by(pay_in.body())
+        }))
+    }
+}

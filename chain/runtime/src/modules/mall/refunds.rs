@@ -1,0 +1,195 @@
+//! A shop's refunds of a part of an order, and what a return gets back after them. Needs protocol 5.
+
+use super::charges::Charges;
+use super::error::Error;
+use super::escrow::{Escrow, shift};
+use super::order::{Line, OrderState};
+use super::place;
+use crate::bills::Refund;
+use crate::members::{self, Right};
+use crate::modules::prelude::*;
+use crate::point::in_point;
+use crate::points;
+
+/// What each shop has refunded after an order closed, by the order's number.
+pub const LATE_REFUNDS: Table<Position, LateRefunds> = Table::new(MALL_MODULE, "late-refunds");
+/// The least price of the goods for which an order keeps its discount, if its shop has chosen that.
+pub const COUPON_MINIMUMS: Table<Position, u64> = Table::new(MALL_MODULE, "coupon-minimums");
+
+/// The refunds of a closed order. The order, its lines and its payout stay as they were at its closing.
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
+#[non_exhaustive]
+pub struct LateRefunds {
+    /// Their sum, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// The refunded units of each line, in the order of the lines.
+    pub quantities: Vec<u32>,
+}
+
+fn value(lines: &[Line], units: fn(&Line) -> u32) -> u64 {
+    lines
+        .iter()
+        .map(|line| line.value(units(line)))
+        .fold(0, u64::saturating_add)
+}
+
+impl Charges {
+    /// Returns the price of the units that are `returning`, if `refunded` has been paid back so far.
+    fn price_after(&self, lines: &[Line], refunded: u64) -> u64 {
+        if refunded == self.refund_for(value(lines, |line| line.returned)) {
+            return self.pending_refund(lines);
+        }
+
+        // An earlier refund differed from the price of its goods. The goods that are left share the difference.
+        let left = self.total().saturating_sub(refunded);
+        let returning = value(lines, |line| line.returning);
+        let kept = value(lines, Line::kept);
+        if returning == kept {
+            left
+        } else {
+            portion(left.saturating_sub(self.delivery_fee), returning, kept)
+        }
+    }
+
+    /// Like [`Self::pending_refund`], for an order of which `refunded` has been paid back in any way.
+    /// `minimum` is the order's entry in [`COUPON_MINIMUMS`].
+    pub fn refund_of_return(&self, lines: &[Line], refunded: u64, minimum: Option<u64>) -> u64 {
+        let price = self.price_after(lines, refunded);
+        let returned = value(lines, |line| line.returned.saturating_add(line.returning));
+        let kept = self.goods.saturating_sub(returned);
+
+        match minimum {
+            Some(minimum) if (1..minimum).contains(&kept) => price.min(
+                returned
+                    .saturating_sub(self.discount)
+                    .saturating_sub(refunded),
+            ),
+            _ => price,
+        }
+    }
+}
+
+impl Escrow<'_, '_, '_> {
+    /// Returns the refund for the buyer's pending return.
+    pub(super) fn pending_refund(&self) -> u64 {
+        if !self.context.is_active(Rule::ShopRules) {
+            return self.charges.pending_refund(&self.lines);
+        }
+
+        let minimum = self
+            .context
+            .get(&COUPON_MINIMUMS, &Position(self.order.id.into()));
+        self.charges
+            .refund_of_return(&self.lines, self.order.refunded, minimum)
+    }
+
+    /// Marks the units of a refund as `returning`, and returns its amount.
+    fn select(&mut self, refund: &Refund, refunded: u64) -> Outcome<u64> {
+        if refund.lines.is_empty() && refund.units.is_none() {
+            self.lines
+                .iter_mut()
+                .for_each(|line| line.returning = line.kept());
+        } else if !refund.lines.is_empty() {
+            for (sku, quantity) in place::merged(self.context, refund.lines.clone())? {
+                match self.lines.iter_mut().find(|line| line.sku == sku) {
+                    Some(line) if quantity <= line.kept() => line.returning = quantity,
+                    line => {
+                        let left = line.map_or(0, |line| line.kept());
+                        let reason = format!("the order has only {left} of {sku:?} left to refund");
+                        return Err(self.context.reject(Error::NotReturnable.into(), reason));
+                    }
+                }
+            }
+        }
+
+        let left = self.order.total.saturating_sub(refunded);
+        refund.amount(
+            self.charges.price_after(&self.lines, refunded),
+            left,
+            in_point,
+        )
+    }
+
+    /// Takes the refunded units out of the reservation, or back into stock.
+    fn release_stock(&mut self, restock: bool) -> Outcome {
+        let returning = |line: &Line| line.returning;
+        match (self.order.awaits_shipping(), restock) {
+            (true, true) => self.move_stock(returning, |stock, units| {
+                shift(&mut stock.reserved, &mut stock.available, units)
+            }),
+            (true, false) => self.move_stock(returning, |stock, units| {
+                stock.reserved = stock.reserved.saturating_sub(units.into());
+                stock.received = stock.received.saturating_sub(units.into());
+            }),
+            (false, true) => self.move_stock(returning, |stock, units| {
+                shift(&mut stock.sold, &mut stock.available, units)
+            }),
+            (false, false) => Ok(()),
+        }
+    }
+
+    fn refund_from_escrow(mut self, refund: &Refund) -> Outcome {
+        let has_return = self.lines.iter().any(|line| line.returning > 0);
+        if has_return {
+            let reason = "the buyer has announced a return; refund or dispute that first";
+            return Err(self.context.reject(Error::WrongState.into(), reason));
+        }
+
+        let units = self.select(refund, self.order.refunded)?;
+        members::spend(self.context, &self.order.merchant, units)?;
+        self.release_stock(refund.restock)?;
+        self.refund_returning(units)?;
+
+        if self.lines.iter().all(|line| line.kept() == 0) {
+            match self.order.awaits_shipping() {
+                true => self.abandon(OrderState::Rejected, String::new())?,
+                false => self.close(String::new())?,
+            }
+        }
+        self.save();
+        Ok(())
+    }
+
+    fn refund_after_closing(mut self, refund: &Refund) -> Outcome {
+        let at = Position(self.order.id.into());
+        let mut late = self.context.get(&LATE_REFUNDS, &at).unwrap_or_default();
+        late.quantities.resize(self.lines.len(), 0);
+        for (line, quantity) in self.lines.iter_mut().zip(&late.quantities) {
+            line.returned = line.returned.saturating_add(*quantity);
+        }
+
+        let units = self.select(refund, add(self.order.refunded, late.units)?)?;
+        self.release_stock(refund.restock)?;
+        self.release_limits(|line| line.returning);
+        Refund::pay(self.context, &self.order.buyer, units)?;
+
+        let earned = self.order.payout.map_or(0, |payout| payout.points);
+        let points_for = |refunded| portion(earned, refunded, self.order.kept());
+        let total = add(late.units, units)?;
+        let points = points_for(total).saturating_sub(points_for(late.units));
+        points::take_back(self.context, &self.merchant, self.order.buyer, points)?;
+
+        late.units = total;
+        for (line, quantity) in self.lines.iter().zip(&mut late.quantities) {
+            *quantity = quantity.saturating_add(line.returning);
+        }
+        self.context.put(&LATE_REFUNDS, &at, &late);
+        Ok(())
+    }
+}
+
+pub(super) fn refund(context: &mut Context<'_, '_>, order: u64, refund: &Refund) -> Outcome {
+    let escrow = Escrow::load(context, order, |Escrow { context, order, .. }| {
+        let acts_for_shop = context.sender != order.buyer
+            && members::authorize(context, &order.merchant, Right::Finance).is_ok();
+        ensure(acts_for_shop, Error::NotParty)
+    })?;
+
+    match escrow.order.deadline_ms {
+        Some(_) => escrow.refund_from_escrow(refund),
+        None => escrow.refund_after_closing(refund),
+    }
+}

@@ -1,0 +1,28 @@
+//! Transfers to other chains that are not settled.
+
+use super::Channels;
+use super::state::LOCKED;
+use super::{OUTBOX, PEERS};
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+
+impl Positions for Channels {
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(LOCKED, "the bridges")];
+
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        for (_, transfer) in listing.scan_all(&OUTBOX)? {
+            let Some(peer) = listing.state.get(&PEERS, &transfer.peer)? else {
+                continue;
+            };
+
+            let description = message!(
+                "Transfer {id} to chain {peer}, until a relay settles it",
+                id = transfer.id,
+                peer = transfer.peer
+            );
+            let position = OpenPosition::new(description, peer.asset, transfer.units).outgoing();
+            listing.add_unaudited(transfer.from, position);
+        }
+        Ok(())
+    }
+}

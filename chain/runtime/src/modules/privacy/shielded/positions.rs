@@ -1,0 +1,26 @@
+//! Unspent notes. Only their owners know the amounts, and can build the action that unshields them.
+
+use super::NOTES;
+use super::Shielded;
+use super::state::{POOL, notes_of};
+use crate::framework::positions::Listing;
+use crate::modules::prelude::*;
+
+impl Positions for Shielded {
+    const ACCOUNTS: &[ModuleAccount] = &[ModuleAccount::booked(POOL, "the hidden amounts")];
+
+    fn list(listing: &mut Listing<'_>) -> Read<()> {
+        let Some(owner) = listing.owner() else {
+            return Ok(());
+        };
+
+        for (_, note) in listing.scan(&NOTES, notes_of(&owner, 0))? {
+            let description = message!("Hidden note {note}", note = note.id);
+            listing.add_unaudited(
+                note.output.owner,
+                OpenPosition::new(description, note.asset, 0),
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,339 @@
+//! What must hold after each block, when a member leaves, and at the end.
+
+use super::actions::party;
+use super::*;
+use crate::Statement;
+use crate::bills::Act as Bills;
+use crate::mall::Act as Mall;
+use crate::reserve::GATEWAYS as GATEWAY_BOOKS;
+
+/// What frozen parties own, and what others hold of their points, by owner and asset.
+type Holdings = BTreeMap<(u8, AssetId), u64>;
+
+impl World {
+    /// Returns a party's balance, with all that the modules hold for it.
+    fn wealth(&self, who: u8, asset: AssetId) -> u64 {
+        let held = self
+            .positions(who)
+            .into_iter()
+            .filter(|position| position.asset == asset && !position.is_debt);
+        self.chain.has(who, asset) + held.map(|position| position.units).sum::<u64>()
+    }
+
+    pub(super) fn frozen_holdings(&self) -> Holdings {
+        let mut all = Holdings::new();
+        for &who in self.frozen.keys() {
+            all.extend([POINT, WMALL].map(|asset| ((who, asset), self.wealth(who, asset))));
+            if MERCHANTS.contains(&who) {
+                all.extend(
+                    PARTIES
+                        .map(|holder| ((holder, asset(who)), self.chain.has(holder, asset(who)))),
+                );
+            }
+        }
+        all
+    }
+
+    pub(super) fn check_block(&mut self, before: &Holdings, sent: Option<&Transaction>) {
+        let action = sent.map_or("a timer".into(), |sent| {
+            crate::describe(&sent.unsigned.body)
+        });
+        let is_reversal = sent.is_some_and(|sent| {
+            matches!(Points::of(&sent.unsigned.body), Some(Points::Record { .. }))
+        });
+
+        for ((who, asset), units) in self.frozen_holdings() {
+            if before
+                .get(&(who, asset))
+                .is_some_and(|before| units < *before)
+            {
+                match asset {
+                    POINT | WMALL => {
+                        self.violate(Violation::MoneyLeftFrozenParty, format!("{who}: {action}"))
+                    }
+                    _ if is_reversal => {}
+                    _ => self.violate(Violation::FrozenPointsMoved, &action),
+                }
+            }
+        }
+
+        if self.chain.sequence.is_multiple_of(8) {
+            let mut audited = self.chain.state.clone();
+            audited.retain(|key, _| crate::is_audited(key));
+            assert_eq!(crate::check_invariants(&audited), Ok(()), "{action}");
+        }
+    }
+
+    /// Records an action that has succeeded, and checks that it was allowed to.
+    pub(super) fn check_success(&mut self, sender: u8, body: &Body) {
+        if let Some(Act::Transfer { outputs, .. }) = Act::of(body) {
+            let to = outputs[0].0;
+            if crate::account_name(&to).is_some()
+                && ![treasury(), wmall_ledger::fee_pot()].contains(&to)
+            {
+                self.violate(
+                    Violation::PaymentCannotLeave,
+                    crate::account_name(&to).unwrap(),
+                );
+            }
+        }
+        if let Some(Bills::Pay { bill, .. }) = Bills::of(body) {
+            self.paid_bills.push(bill);
+        }
+        if let Some(Points::Record { entries, .. }) = Points::of(body)
+            && let Change::Award { .. } = entries[0].change
+        {
+            self.awards.push((sender, entries[0].reference.clone()));
+        }
+        // Only a price that was in force under the last protocol binds a merchant.
+        if body.module == 11
+            && MERCHANTS.contains(&sender)
+            && self.chain.version() == self.last_protocol
+        {
+            self.prices
+                .push((sender, self.price(sender), self.chain.time()));
+        }
+    }
+
+    /// Returns the POINT that the parties' points of a merchant are worth at a price.
+    fn value_of_points(&self, merchant: u8, price: u64) -> u64 {
+        let units = PARTIES
+            .map(|who| self.chain.has(who, asset(merchant)))
+            .into_iter()
+            .sum();
+        let decimals = self
+            .state()
+            .asset(asset(merchant))
+            .unwrap()
+            .unwrap()
+            .decimals;
+        crate::exchange::Price::new(price, decimals, 10_000)
+            .proceeds(units)
+            .unwrap()
+    }
+
+    pub(super) fn check_departure(&mut self, who: u8) {
+        if GATEWAYS.contains(&who) {
+            let books = self
+                .state()
+                .get(&GATEWAY_BOOKS, &Position(self.member(who).id.into()))
+                .unwrap();
+            if books.is_some_and(|books| books.attested > 0) {
+                self.violate(Violation::GatewayLeftWithMoney, who);
+            }
+            return;
+        }
+
+        let is_recent = |(merchant, _, at_ms): &&(u8, u64, u64)| {
+            *merchant == who && self.chain.time() < at_ms + 30 * DAY
+        };
+        let price = self
+            .prices
+            .iter()
+            .filter(is_recent)
+            .map(|(_, price, _)| *price)
+            .fold(self.price(who), u64::max);
+        let owed = self.value_of_points(who, price);
+        if self.chain.deposit(who).open.closing < owed || price > self.price(who) && owed > 0 {
+            self.violate(
+                Violation::MerchantLeftShort,
+                format!("{who} owes {owed} at {price}"),
+            );
+        }
+        self.try_to_take_back(who);
+    }
+
+    /// Has a merchant that has left try to keep what its customers need.
+    pub(super) fn try_to_take_back(&mut self, who: u8) {
+        for (_, sale) in self
+            .awards
+            .clone()
+            .into_iter()
+            .rev()
+            .filter(|(merchant, _)| *merchant == who)
+            .take(2)
+        {
+            let reversal = record(
+                who,
+                &self.reference(),
+                Change::Reverse { sale, units: None },
+            );
+            if self.send(who, reversal) == "ok" {
+                self.violate(Violation::LeaverTookPointsBack, who);
+            }
+        }
+
+        let is_short =
+            self.chain.deposit(who).open.closing < self.value_of_points(who, self.price(who));
+        if self.send(who, Mall::Unstake.body()) == "ok" && is_short {
+            self.violate(Violation::LeaverTookStake, who);
+        }
+    }
+
+    pub(super) fn open_statements(&mut self) {
+        self.history.clear();
+        self.openings = PARTIES
+            .map(|who| {
+                (
+                    who,
+                    self.state().holding(&account(who), POINT).unwrap().unwrap(),
+                )
+            })
+            .into();
+    }
+
+    /// The receipts since the chain's start must lead from each opening balance to the current one.
+    pub(super) fn check_statements(&self) {
+        for (who, opening) in &self.openings {
+            let concerns = |receipt: &Receipt| {
+                receipt
+                    .ledger_events()
+                    .any(|event| event.accounts().contains(&account(*who)))
+            };
+            let own = self
+                .history
+                .iter()
+                .filter(|(.., receipt)| concerns(receipt))
+                .cloned();
+
+            let mut statement = Statement::new(account(*who), FEE_ASSET, *opening);
+            statement
+                .add_all(
+                    own.map(|(time, transaction, receipt)| Served {
+                        time,
+                        transaction,
+                        receipt,
+                    })
+                    .collect(),
+                )
+                .unwrap();
+            let closing = self
+                .state()
+                .holding(&account(*who), POINT)
+                .unwrap()
+                .unwrap();
+            assert!(
+                statement.finish(Time(self.chain.time()), &closing).is_ok(),
+                "party {who}"
+            );
+        }
+    }
+
+    fn close_positions(&mut self) {
+        for who in PARTIES {
+            for action in self
+                .positions(who)
+                .into_iter()
+                .filter_map(|position| position.action)
+            {
+                if crate::check(&action.body(), self.chain.version()).is_ok() {
+                    self.send(who, action.body());
+                }
+            }
+        }
+    }
+
+    fn sell_all_points(&mut self) {
+        for merchant in MERCHANTS {
+            let owed = self.value_of_points(merchant, self.price(merchant));
+            let funds = attest(merchant, 2 * owed + FUNDS, &self.reference());
+            self.must(GATEWAY, funds);
+            self.must(merchant, deposit(merchant, 2 * owed + FUNDS));
+            self.must(merchant, set_rate(merchant, self.price(merchant), DAY));
+
+            for who in PARTIES {
+                let units = self.chain.has(who, asset(merchant));
+                let result = self.send(who, sell(merchant, units));
+                if !["ok", "trade_too_small"].contains(&result.as_str()) {
+                    self.violate(
+                        Violation::CannotCashOut,
+                        format!("points of {who}: {result}"),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Winds the consortium down. Each party must get all that it owns as money.
+    pub(super) fn cash_out(&mut self) {
+        for who in MEMBERS {
+            self.resume(who);
+        }
+        for who in MEMBERS {
+            self.admit_again(who);
+        }
+        for _ in 0..5 {
+            self.close_positions();
+            self.pass(15 * DAY);
+        }
+
+        self.sell_all_points();
+        for merchant in MERCHANTS {
+            self.must(COUNCIL, set_status(merchant, Status::Revoked));
+        }
+        for _ in 0..8 {
+            self.pass(31 * DAY);
+            for merchant in MERCHANTS {
+                let write_off = Reserve::WriteOff {
+                    merchant: account(merchant),
+                    units: CEILING,
+                    reference: String::new(),
+                };
+                self.send(merchant, write_off.body());
+            }
+            self.close_positions();
+        }
+
+        for who in PARTIES {
+            self.withdraw_everything(who);
+        }
+    }
+
+    fn withdraw_everything(&mut self, who: u8) {
+        let mut left = self.positions(who);
+        // Gateways owe the money of the modules' accounts, and dividends never stop.
+        left.retain(|position| {
+            !(position.is_debt && GATEWAYS.contains(&who))
+                && position
+                    .action
+                    .as_ref()
+                    .is_none_or(|action| action.module != 13)
+        });
+        if let Some(position) = left.first() {
+            self.violate(Violation::CannotCashOut, format!("{who}: {position:?}"));
+        }
+
+        for (_, books) in self
+            .state()
+            .scan(&GATEWAY_BOOKS, 0..=u128::MAX, usize::MAX)
+            .unwrap()
+        {
+            let units = (self.chain.has(who, POINT) * 1000 / 1001).min(books.attested);
+            let withdrawal = Reserve::Withdraw {
+                gateway: books.account,
+                units,
+                reference: self.reference(),
+            };
+            if self.send(who, withdrawal.body()) == "ok" {
+                let (_, open) = self
+                    .state()
+                    .scan(&crate::reserve::WITHDRAWALS, 0..=u128::MAX, 1)
+                    .unwrap()
+                    .remove(0);
+                self.must(
+                    party(&books.account),
+                    Reserve::Pay {
+                        withdrawal: open.id,
+                    }
+                    .body(),
+                );
+            }
+        }
+        if self.chain.has(who, POINT) > 1 {
+            self.violate(
+                Violation::CannotCashOut,
+                format!("{who} keeps {} units", self.chain.has(who, POINT)),
+            );
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The model's rules for the part of a deposit that covers outstanding points.
+
+use super::*;
+
+/// Bought points, and their price.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Lot {
+    pub(super) points: i64,
+    pub(super) paid: i64,
+}
+
+impl Lot {
+    fn part(self, points: i64) -> Self {
+        let points = points.min(self.points);
+        Self {
+            points,
+            paid: self.paid * points / self.points.max(1),
+        }
+    }
+}
+
+impl Model {
+    fn supply(&self, merchant: u8) -> i64 {
+        let shop = &self.shops[&merchant];
+        let on_cards: i64 = shop.holders.values().map(|holder| holder.balance).sum();
+        self.has(ALICE, merchant) + self.has(BOB, merchant) + on_cards + shop.basket.0
+    }
+
+    fn bought(&self, merchant: u8) -> Lot {
+        let add = |sum: Lot, lot: &Lot| Lot {
+            points: sum.points + lot.points,
+            paid: sum.paid + lot.paid,
+        };
+        self.shops[&merchant]
+            .lots
+            .values()
+            .fold(Lot::default(), add)
+    }
+
+    fn fee_bps(&self, merchant: u8) -> i64 {
+        if self.shops[&merchant].is_spread {
+            0
+        } else {
+            30
+        }
+    }
+
+    pub(super) fn with_fee(&self, merchant: u8, units: i64) -> i64 {
+        units + ceil((units * self.fee_bps(merchant)).into(), 10_000)
+    }
+
+    /// Returns the part of the deposit that only the buyers of points can sell against.
+    pub(super) fn reserved(&self, merchant: u8) -> i64 {
+        self.with_fee(
+            merchant,
+            self.bought(merchant).part(self.supply(merchant)).paid,
+        )
+    }
+
+    pub(super) fn unreserved(&self, merchant: u8) -> i64 {
+        (self.shops[&merchant].deposit - self.reserved(merchant)).max(0)
+    }
+
+    /// Returns what the deposit must keep: all for bought points and the basket, and a tenth for the others.
+    pub(super) fn cover(&self, merchant: u8) -> i64 {
+        let shop = &self.shops[&merchant];
+        let (_, price, _) = shop
+            .prices
+            .iter()
+            .rfind(|price| price.0 <= self.now)
+            .unwrap();
+        let per_unit = i128::from(price * (10_000 + self.fee_bps(merchant)));
+        let cost = |units: i64| {
+            ceil(
+                per_unit * i128::from(units),
+                if merchant == TEA {
+                    100_000_000
+                } else {
+                    10_000_000_000
+                },
+            )
+        };
+
+        let held = self.supply(merchant) - shop.basket.0;
+        let bought = self.bought(merchant).part(held);
+        cost(bought.points).max(bought.paid) + cost((held - bought.points) / 10) + shop.basket.1
+    }
+
+    /// Returns what a seller has paid for these points, if the deposit cannot pay their higher value.
+    pub(super) fn purchase_price_instead(
+        &self,
+        merchant: u8,
+        who: u8,
+        units: i64,
+        value: i64,
+    ) -> Option<i64> {
+        let lot = self.shops[&merchant]
+            .lots
+            .get(&who)
+            .filter(|lot| (1..=lot.points).contains(&units))?;
+        let paid = lot.part(units).paid;
+        (value > paid && self.with_fee(merchant, value - paid) > self.unreserved(merchant))
+            .then_some(paid)
+    }
+
+    pub(super) fn add_lot(&mut self, merchant: u8, who: u8, lot: Lot) {
+        let own = self.shop(merchant).lots.entry(who).or_default();
+        own.points += lot.points;
+        own.paid += lot.paid;
+    }
+
+    pub(super) fn take_lot(&mut self, merchant: u8, who: u8, points: i64) -> Lot {
+        let lot = self
+            .shop(merchant)
+            .lots
+            .entry(who)
+            .or_default()
+            .part(points);
+        self.add_lot(
+            merchant,
+            who,
+            Lot {
+                points: -lot.points,
+                paid: -lot.paid,
+            },
+        );
+        lot
+    }
+
+    pub(super) fn move_lot(&mut self, merchant: u8, from: u8, to: u8, points: i64) {
+        let lot = self.take_lot(merchant, from, points);
+        self.add_lot(merchant, to, lot);
+    }
+
+    /// Covers points from the basket, as far as the unreserved part of the deposit allows.
+    pub(super) fn adopt_lot(&mut self, merchant: u8, who: u8, lot: Lot) {
+        if let needed @ 1.. = self.with_fee(merchant, lot.paid) {
+            let points = lot.points * self.unreserved(merchant).min(needed) / needed;
+            self.add_lot(merchant, who, lot.part(points));
+        }
+    }
+
+    /// After a till has burnt points of a holder, its wallet keeps cover only for the points that it still has.
+    pub(super) fn trim_lot(&mut self, merchant: u8, holder: u8, burnt: i64) {
+        let card = self.holder(merchant, holder).clone();
+        let Some(wallet) = (holder >= ALICE).then_some(holder).or(card.wallet) else {
+            return;
+        };
+
+        let linked = self
+            .shop(merchant)
+            .links
+            .get(&wallet)
+            .copied()
+            .filter(|member| *member != holder);
+        let other = linked
+            .map(|member| self.holder(merchant, member).clone())
+            .filter(|other| other.wallet == Some(wallet));
+        let owned =
+            self.has(wallet, merchant) + card.balance + other.map_or(0, |other| other.balance);
+        let covered = self.shop(merchant).lots.entry(wallet).or_default().points;
+        self.take_lot(merchant, wallet, (covered - owned).clamp(0, burnt));
+    }
+}

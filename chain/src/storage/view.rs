@@ -1,0 +1,110 @@
+//! Views of the state, which queries read without a lock while blocks execute.
+//!
+//! A view shares the in-memory layers of its block, and reads all other pages from the state database. Before
+//! the database changes, the pages that it overwrites are saved for the views that are still open.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, OnceLock};
+use wmall_archive::Leaf;
+
+use wmall_kv::Freeze;
+use wmall_ledger::{
+    InEpoch, Key, PageId, PagedState, Pages, State, StateError, WithWrites, Writes,
+};
+use wmall_rbft::Epoch;
+
+use super::state::{Head, StablePages};
+use super::upper_pages::UpperPages;
+
+/// Pages of the state trie. `None` is a page that does not exist.
+pub(super) type PageSet = BTreeMap<PageId, Option<Vec<u8>>>;
+
+/// The content of the state database between two writes.
+#[derive(Default)]
+pub(super) struct Generation(OnceLock<Successor>);
+
+struct Successor {
+    /// The earlier content of the pages that were overwritten, or `None` if it is not known.
+    overwritten: Option<PageSet>,
+    next: Arc<Generation>,
+}
+
+impl Generation {
+    /// Starts the next generation. Call this before the database changes. `save` returns the pages that will be
+    /// overwritten, and is called only if a view is open.
+    pub(super) fn advance(self: &mut Arc<Self>, save: impl FnOnce() -> Option<PageSet>) {
+        let ended = std::mem::take(self);
+        if Arc::strong_count(&ended) > 1 {
+            ended.0.get_or_init(|| Successor {
+                overwritten: save(),
+                next: self.clone(),
+            });
+        }
+    }
+
+    /// Returns this generation's content of a page, if a later generation has overwritten the page.
+    fn overwritten(&self, id: &PageId) -> Result<Option<&Option<Vec<u8>>>, StateError> {
+        let replaced = || StateError("the state was replaced during the query; try again".into());
+        let mut generation = self;
+        while let Some(Successor { overwritten, next }) = generation.0.get() {
+            if let Some(page) = overwritten.as_ref().ok_or_else(replaced)?.get(id) {
+                return Ok(Some(page));
+            }
+            generation = next;
+        }
+
+        Ok(None)
+    }
+}
+
+/// The state after one block.
+pub(crate) struct StateView {
+    pub(crate) head: Head,
+    /// The epoch of the next block, if the view's block ends an epoch.
+    pub(super) next_epoch: Option<Epoch>,
+    pub(super) recent: Arc<Writes>,
+    /// The pages that are not in the database yet, oldest layer first.
+    pub(super) layers: Vec<Arc<PageSet>>,
+    pub(super) store: Arc<dyn Freeze>,
+    pub(super) upper: Arc<UpperPages>,
+    pub(super) generation: Arc<Generation>,
+}
+
+impl StateView {
+    /// Calls `read` with the state as the next block will see it.
+    pub(crate) fn with_next_rules<T>(
+        &self,
+        read: impl FnOnce(&dyn State) -> Result<T, StateError>,
+    ) -> Result<T, StateError> {
+        match self.next_epoch {
+            Some(epoch) => read(&InEpoch::new(self, epoch)?),
+            None => read(self),
+        }
+    }
+}
+
+impl Pages for StateView {
+    fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
+        if let Some(page) = self.layers.iter().rev().find_map(|layer| layer.get(id)) {
+            return Ok(page.clone());
+        }
+
+        // A page is saved before it is overwritten, so the saved pages are checked after the read.
+        let is_current = || self.generation.0.get().is_none();
+        let stored = self
+            .upper
+            .shared_page(id, &StablePages(&*self.store), is_current);
+        self.generation.overwritten(id)?.cloned().map_or(stored, Ok)
+    }
+}
+
+impl State for StateView {
+    fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
+        WithWrites(&PagedState(self), &self.recent).get(key)
+    }
+
+    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<Leaf>, StateError> {
+        WithWrites(&PagedState(self), &self.recent).entries(keys, max)
+    }
+}

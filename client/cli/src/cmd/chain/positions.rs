@@ -1,0 +1,122 @@
+//! `wmall chain positions` and `wmall chain close`: what an account holds and owes in the modules.
+
+use wmall_chain_runtime::{ClosingAction, OpenPosition, OpenPositions, description};
+
+use super::prelude::*;
+
+/// Identifies a closing action. A validator supplies the action, so the id is a hash that is too long to forge.
+fn id_of_action(action: &ClosingAction) -> String {
+    let hash = blake3::hash(&wmall_ledger::encode(&action.body()));
+    hash.to_hex()[..32].into()
+}
+
+/// An account's positions, and the ids of their closing actions.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownPositions {
+    #[serde(flatten)]
+    open: OpenPositions,
+    /// For each position, the id that `wmall chain close` takes, or null.
+    ids: Vec<Option<String>>,
+}
+
+pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> String {
+    let row = |position: &OpenPosition, style: &mut wmall_chain_runtime::Style<'_>| {
+        let kind = match position {
+            OpenPosition { is_debt: true, .. } => "debt",
+            OpenPosition {
+                is_outgoing: true, ..
+            } => "outgoing",
+            _ => "held",
+        };
+        let amount = wmall_chain_runtime::Part::Amount {
+            asset: position.asset,
+            units: position.units,
+        };
+        let step = position
+            .action
+            .as_ref()
+            .map(|action| description(&action.body(), None).render(style));
+
+        vec![
+            kind.into(),
+            printable(&position.description.render(style)),
+            amount.render(style),
+            position.due_ms.map(time).unwrap_or_default(),
+            printable(&step.unwrap_or_default()),
+            position
+                .action
+                .as_ref()
+                .map(id_of_action)
+                .unwrap_or_default(),
+        ]
+    };
+    let rows = Labels::render(chain, |style| {
+        Vec::from_iter(open.positions.iter().map(|position| row(position, style)))
+    })
+    .await;
+
+    let mut text = table(
+        &[
+            "kind",
+            "position",
+            "amount",
+            "due",
+            "next step",
+            "id of the step",
+        ],
+        rows,
+    );
+    if open.is_partial {
+        text += "\n\nThere may be more positions than one query returns.";
+    }
+    if open.is_frozen {
+        text += "\n\nThe account is frozen.";
+    }
+    text
+}
+
+pub(super) async fn list(context: &Context, chain: &ChainClient, account: AccountId) -> Outcome {
+    let open = chain.positions(&account).await?;
+    let text = describe(chain, &open).await;
+
+    let ids = open
+        .positions
+        .iter()
+        .map(|position| position.action.as_ref().map(id_of_action))
+        .collect();
+    context
+        .format
+        .print(&ShownPositions { open, ids }, |_| text.clone())
+}
+
+/// Returns the actions that end the sender's positions.
+pub(super) async fn closing_actions(
+    chain: &ChainClient,
+    args: &ExecuteArgs,
+) -> Outcome<impl Iterator<Item = ClosingAction> + use<>> {
+    let open = chain.positions(&args.key()?.account()).await?;
+    Ok(open
+        .positions
+        .into_iter()
+        .filter_map(|position| position.action))
+}
+
+pub(super) async fn close(
+    context: &Context,
+    chain: &ChainClient,
+    id: &str,
+    args: &ExecuteArgs,
+) -> Outcome {
+    let action = closing_actions(chain, args)
+        .await?
+        .find(|action| id_of_action(action).eq_ignore_ascii_case(id.trim()));
+    let action = action.ok_or_else(|| {
+        Failure::check(
+            "not_found",
+            format!("no position of this account has the step {id:?}"),
+        )
+        .hint("it may have ended; `wmall chain positions` lists the steps")
+    })?;
+
+    execute(context, chain, action.body(), args).await
+}

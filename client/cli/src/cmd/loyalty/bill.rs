@@ -1,0 +1,58 @@
+//! `wmall points refund-bill`.
+
+use wmall_chain_runtime::bills::{Act, Bill, Refund};
+
+use super::merchant::{Acting, parse_point};
+use crate::cmd::chain::prelude::*;
+
+#[derive(Debug, Args)]
+pub(crate) struct RefundBillArgs {
+    /// The till's reference of the bill.
+    bill: String,
+    /// The bill's amount, such as 4.50.
+    #[arg(long, value_name = "AMOUNT")]
+    total: String,
+    /// The bill was paid in the merchant's own points, which a till gives back. Otherwise finance staff pay POINT.
+    #[arg(long)]
+    in_points: bool,
+    /// The amount to refund. [default: all that is left]
+    #[arg(long)]
+    amount: Option<String>,
+    /// Your own id for the refund. It counts once, so running the command again is safe.
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
+    #[command(flatten)]
+    acting: Acting,
+}
+
+pub(super) async fn refund(
+    context: &Context,
+    chain: &ChainClient,
+    args: RefundBillArgs,
+) -> Outcome {
+    let merchant = args.acting.merchant(chain).await?;
+    let decimals = chain.points(&merchant).await?.decimals;
+    let parse = |amount: &str| match args.in_points {
+        true => parse_amount(amount, decimals),
+        false => parse_point(amount).map_err(Failure::usage),
+    };
+
+    let bill = Bill {
+        merchant,
+        reference: args.bill,
+        units: parse(&args.total)?,
+        in_points: args.in_points,
+    };
+    let refund = Refund {
+        units: args.amount.as_deref().map(parse).transpose()?,
+        reference: args.reference.unwrap_or_default(),
+        ..Refund::default()
+    };
+    execute(
+        context,
+        chain,
+        Act::Refund { bill, refund }.body(),
+        &args.acting.execute,
+    )
+    .await
+}

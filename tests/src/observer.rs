@@ -1,0 +1,267 @@
+//! Watches the nodes of a chain while a test stops, restores or upgrades them.
+//!
+//! A node must answer correctly or say that it is unavailable. The observer sends no transaction, so it changes
+//! nothing that a test counts. `Cluster::devnet` starts it with the first command for a validator, and the end of
+//! the test runs the remaining checks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use wmall_chain_api::{ChainApiClient, ChainConfig, Hex, StatusView, TransactionState};
+use wmall_client::{ChainClient, ChainError, ClientConfig};
+use wmall_proto::Address;
+
+use crate::fixture::{V0_3_0, cached_release};
+
+const INTERVAL: Duration = Duration::from_secs(2);
+const CALL_LIMIT: Duration = Duration::from_secs(3);
+/// How long a transaction may stay pending at the end, while a quorum runs.
+const PENDING_LIMIT: Duration = Duration::from_secs(90);
+
+/// The commands that the last release runs, and the error codes with which they may say that there is no answer.
+const READ_COMMANDS: [&str; 5] = [
+    "chain seats",
+    "chain block",
+    "asset ls",
+    "member ls",
+    "reserve show",
+];
+const UNAVAILABLE: [&str; 6] = [
+    "unreachable",
+    "unavailable",
+    "timeout",
+    "refused",
+    "not_found",
+    "unconfirmed",
+];
+
+enum Request {
+    Node(Address),
+    Transaction(Hex),
+}
+
+/// The handle of an observer's thread.
+pub struct Observer {
+    requests: mpsc::Sender<Request>,
+    thread: JoinHandle<Findings>,
+}
+
+/// What an observer has seen.
+#[derive(Default)]
+pub struct Findings {
+    config: PathBuf,
+    followers: Vec<Address>,
+    transactions: BTreeSet<Hex>,
+    /// The hash of each final block, by chain id and height.
+    hashes: BTreeMap<(Hex, u64), Hex>,
+    /// The number of responses whose proofs were verified.
+    pub verified: usize,
+    /// The wrong responses.
+    pub violations: BTreeSet<String>,
+}
+
+/// A node that responds, with a client that uses no other node.
+struct Node {
+    client: ChainClient,
+    status: StatusView,
+}
+
+impl Observer {
+    /// Starts to watch the nodes of a client configuration, which is read again for each round.
+    pub fn start(config: &Path) -> Self {
+        let (requests, received) = mpsc::channel();
+        let mut findings = Findings {
+            config: config.into(),
+            ..Findings::default()
+        };
+
+        let thread = std::thread::spawn(move || {
+            let runtime = runtime();
+            loop {
+                match received.recv_timeout(INTERVAL) {
+                    Ok(Request::Node(address)) => findings.followers.push(address),
+                    Ok(Request::Transaction(id)) => _ = findings.transactions.insert(id),
+                    Err(RecvTimeoutError::Timeout) => runtime.block_on(findings.verify_proofs()),
+                    Err(RecvTimeoutError::Disconnected) => return findings,
+                }
+            }
+        });
+        Self { requests, thread }
+    }
+
+    /// Also watches a node that the configuration does not list.
+    pub fn watch_node(&self, address: Address) {
+        self.requests.send(Request::Node(address)).unwrap();
+    }
+
+    /// Requires that no node calls this transaction pending for ever.
+    pub fn watch_transaction(&self, id: Hex) {
+        self.requests.send(Request::Transaction(id)).unwrap();
+    }
+
+    /// Stops watching, and runs the checks that would disturb a running test.
+    pub fn finish(self) -> Findings {
+        drop(self.requests);
+        let mut findings = self.thread.join().unwrap();
+
+        // The test may have an async runtime on this thread.
+        let check = move || {
+            runtime().block_on(async {
+                findings.verify_proofs().await;
+                findings.await_pending().await;
+                findings.audit().await;
+            });
+            findings
+        };
+        std::thread::spawn(check).join().unwrap()
+    }
+}
+
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap()
+}
+
+/// Returns the result of a call, or `None` if the node says that it is unavailable or takes too long.
+async fn answer<T>(
+    call: impl Future<Output = Result<T, ChainError>>,
+) -> Result<Option<T>, ChainError> {
+    match tokio::time::timeout(CALL_LIMIT, call).await {
+        Ok(Err(why @ ChainError::NotProven(_))) if !why.is_unconfirmed() => Err(why),
+        result => Ok(result.ok().and_then(Result::ok)),
+    }
+}
+
+impl Findings {
+    async fn nodes(&self) -> Vec<Node> {
+        let Some(config) = ClientConfig::load(&self.config)
+            .ok()
+            .and_then(|config| config.chain)
+        else {
+            return Vec::new();
+        };
+
+        let mut nodes = Vec::new();
+        for address in config.validators.iter().chain(&self.followers) {
+            let alone = ChainConfig {
+                validators: vec![address.clone()],
+                ..config.clone()
+            };
+            let Ok(client) = ChainClient::new(&alone, CALL_LIMIT) else {
+                continue;
+            };
+            let status = answer(async { client.statuses().await.remove(0).1 }).await;
+            nodes.extend(status.ok().flatten().map(|status| Node { client, status }));
+        }
+        nodes
+    }
+
+    /// Verifies each node's last final block and its state, and compares the block with what all nodes have proven.
+    async fn verify_proofs(&mut self) {
+        for Node { client, status } in self.nodes().await {
+            let name = &status.name;
+            let height = status.final_height;
+            if height == 0 {
+                continue;
+            }
+
+            match answer(client.export(height)).await {
+                Ok(Some((proven, _))) => {
+                    let hash = proven.block.header.hash().into();
+                    if *self.hashes.entry((status.chain, height)).or_insert(hash) != hash {
+                        self.violations
+                            .insert(format!("{name} proves another block {height}"));
+                    }
+                    self.verified += 1;
+                }
+                Ok(None) => {}
+                Err(why) => {
+                    _ = self
+                        .violations
+                        .insert(format!("block {height} of {name}: {why}"))
+                }
+            }
+
+            if let Err(why) = answer(client.holdings(&wmall_ledger::council())).await {
+                self.violations
+                    .insert(format!("the state of {name}: {why}"));
+            }
+        }
+    }
+
+    /// Waits until no node calls a watched transaction pending. Without a quorum, that is the right answer.
+    async fn await_pending(&mut self) {
+        let deadline = Instant::now() + PENDING_LIMIT;
+        while !self.transactions.is_empty() {
+            let nodes = self.nodes().await;
+            let mut pending = Vec::new();
+            for Node { client, status } in &nodes {
+                let Ok(rpc) = client.any().await else {
+                    continue;
+                };
+                for id in &self.transactions {
+                    if rpc
+                        .lookup(*id)
+                        .await
+                        .is_ok_and(|found| found.state == TransactionState::Pending)
+                    {
+                        pending.push(format!("{} still calls {id} pending", status.name));
+                    }
+                }
+            }
+
+            let voters = nodes
+                .iter()
+                .filter(|node| node.status.seat.is_some() && node.status.state == "active");
+            let seats = nodes
+                .first()
+                .map_or(0, |node| node.client.genesis().validators.len());
+            if pending.is_empty() || 3 * voters.count() <= 2 * seats {
+                return;
+            }
+            if Instant::now() > deadline {
+                return self.violations.extend(pending);
+            }
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+    }
+
+    /// Has each node check the modules' invariants, and reads the chain with the last release.
+    async fn audit(&mut self) {
+        let nodes = self.nodes().await;
+        for Node { client, status } in &nodes {
+            if let Ok(Some(Some(broken))) = answer(client.broken_invariant()).await {
+                self.violations
+                    .insert(format!("the audit of {}: {broken}", status.name));
+            }
+        }
+
+        let Some(release) = cached_release(V0_3_0).filter(|_| !nodes.is_empty()) else {
+            return;
+        };
+        for command in READ_COMMANDS {
+            let output = Command::new(release.join("wmall"))
+                .arg("--config")
+                .arg(&self.config)
+                .args(["--timeout", "5s"])
+                .args(command.split(' '))
+                .output()
+                .unwrap();
+
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let is_unavailable = UNAVAILABLE
+                .iter()
+                .any(|code| errors.contains(&format!("error[{code}]")));
+            if !output.status.success() && !is_unavailable {
+                self.violations
+                    .insert(format!("`{command}` of the last release: {errors}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! Incidents in which two features meet, on real nodes and through the command line.
+
+use wmall_chain_api::{Bytes, TransactionState};
+use wmall_ledger::{Unsigned, encode};
+
+use super::assets::{User, assert_says, decide, enact};
+use super::points::{up_in_production, up_with_merchants, words};
+use super::*;
+
+/// Starts a follower that all validators allow, and returns its process and its RPC address.
+fn start_follower(cluster: &Cluster) -> (Beside, wmall_proto::Address) {
+    let home = PathBuf::from(cluster.path("follower"));
+    let [listen, rpc] = [(); 2].map(|()| wmall_runtime::ports::free().unwrap());
+    let genesis = cluster.folder().join("genesis");
+    let config = home.join("validator.toml").display().to_string();
+    std::fs::create_dir(&home).unwrap();
+    std::fs::write(&config, format!("name = 'follower'\nlisten = '{listen}'\ngenesis = {genesis:?}\n[rpc]\nlisten = '{rpc}'\n")).unwrap();
+    assert!(
+        wmall(&["--config", &config, "validator", "init"])
+            .status
+            .success()
+    );
+
+    let key = Hex(KeyFile::load(&home.join("validator.key")).unwrap().public()).to_string();
+    for validator in VALIDATORS {
+        cluster.reconfigure(validator, |config| {
+            wmall_tests::section(config, "followers")
+                .insert("allow".into(), vec![key.clone()].into());
+        });
+    }
+
+    (Beside::run(Path::new(&config)), rpc.into())
+}
+
+#[test]
+#[ignore = "test-all"]
+fn follower_relays_again_what_validators_have_lost() {
+    let cluster = &up_with_merchants(&["0"]);
+    let (_follower, address) = start_follower(cluster);
+    cluster.observe(|observer| observer.watch_node(address.clone()));
+    wait_for(cluster, "the follower is connected", |v| {
+        is_active(v) && v["followers"][0].is_string()
+    });
+
+    // Without a quorum, a validator builds only a few batches. The rest stays in its memory.
+    VALIDATORS[2..]
+        .iter()
+        .for_each(|validator| cluster.devnet("stop", validator, &[]));
+    let chain = client(cluster);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let rpc = runtime.block_on(chain.dial(&address)).unwrap();
+    let mut ids = Vec::new();
+    for _ in 0..14 {
+        let key = KeyFile::generate().unwrap();
+        let until = wmall_runtime::clock::now_ms() + 600_000;
+        let record = Record {
+            topic: "relayed".into(),
+            data: Vec::new(),
+        };
+        let signed = key.sign(Unsigned::new(
+            &chain.genesis().id(),
+            key.account(),
+            0,
+            until,
+            record.body(),
+        ));
+        ids.extend(
+            runtime
+                .block_on(rpc.submit(vec![Bytes(encode(&signed))]))
+                .unwrap()[0]
+                .id,
+        );
+        wait_until("it is relayed", LONG, || {
+            runtime.block_on(rpc.status()).unwrap().pool == 0
+        });
+    }
+    let waiting = |v: &Value| v["pool"].as_u64().unwrap_or(0);
+    let status = cluster.json_any(&["chain", "status"]);
+    assert!(
+        status["validators"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(waiting)
+            .sum::<u64>()
+            > 0,
+        "{status}"
+    );
+
+    VALIDATORS[..2]
+        .iter()
+        .for_each(|validator| cluster.devnet("kill", validator, &[]));
+    VALIDATORS
+        .iter()
+        .for_each(|validator| cluster.devnet("start", validator, &[]));
+    wait_for(cluster, "the chain goes on", is_active);
+    cluster.observe(|observer| ids.iter().for_each(|id| observer.watch_transaction(*id)));
+    assert!(cluster.finish_observing() > 0);
+    for id in ids {
+        wait_until("it executes", LONG, || {
+            runtime.block_on(rpc.lookup(id)).unwrap().state == TransactionState::Final
+        });
+    }
+
+    // The state database of a peer that is ahead is a cache like any other.
+    let operator = User::operator(cluster);
+    let pay = || operator.sends(cluster, &["chain", "transfer", &"7".repeat(64), "1"]);
+    cluster.devnet("stop", VALIDATORS[3], &[]);
+    (0..3).for_each(|_| drop(pay()));
+    cluster.devnet("stop", VALIDATORS[2], &[]);
+    let [from, to] = [2, 3].map(|at| home(cluster, VALIDATORS[at]).join("data/state"));
+    std::fs::remove_dir_all(&to).unwrap();
+    copy(&from, &to);
+    VALIDATORS[2..]
+        .iter()
+        .for_each(|validator| cluster.devnet("start", validator, &[]));
+    wait_for_receipt(cluster, &pay());
+}
+
+#[test]
+#[ignore = "test-all"]
+fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
+    let cluster = &up_in_production(&["1"]);
+    let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
+    let thief = User::sponsored(cluster, "thief");
+    let epoch = cluster.json(&["chain", "seats"])["epoch"].as_u64();
+    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+    decide(cluster, &words("parameters --set recovery.delay_s=1"));
+    decide(cluster, &["seats"]);
+    wait_for(cluster, "the next epoch", |v| v["epoch"].as_u64() > epoch);
+    sends(
+        &shop,
+        "points award --member 7 --points 70 --reference receipt",
+    );
+    let before = shop.balance(cluster, 1);
+
+    sends(
+        &shop,
+        &format!(
+            "reserve withdraw {} --amount 30 --reference theft",
+            gateway.address
+        ),
+    );
+    sends(
+        &shop,
+        &format!(
+            "chain transfer {} --asset POINT --amount 20 --after 1day",
+            thief.address
+        ),
+    );
+    sends(
+        &shop,
+        &format!(
+            "points award --to {} --points 900 --reference loot",
+            thief.address
+        ),
+    );
+    enact(cluster, &words("member suspend TEA"));
+    gateway.fails(cluster, &words("reserve pay 1"));
+    thief.fails(
+        cluster,
+        &words(&format!(
+            "chain transfer {} --asset TEA --amount 900",
+            gateway.address
+        )),
+    );
+
+    let new_key = cluster.path("recovered");
+    cluster.run(&["chain", "key", "new", &new_key, "--account", &shop.address]);
+    let shop = User::of(cluster, new_key);
+    enact(
+        cluster,
+        &words(&format!(
+            "chain recovery decide {} {}",
+            shop.address, shop.public_key
+        )),
+    );
+    let positions = || cluster.json(&["chain", "positions", &shop.address]);
+    cluster.wait_answer(
+        &["chain", "recovery", "show", &shop.address],
+        "the new key",
+        LONG,
+        |shown| shown["requests"][0].is_null(),
+    );
+
+    let open = positions();
+    assert_eq!(open["is_frozen"], true);
+    let all = open["positions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .zip(open["ids"].as_array().unwrap());
+    let outgoing = Vec::from_iter(all.filter(|(position, _)| position["is_outgoing"] == true));
+    assert_eq!(outgoing.len(), 2, "{open}");
+    for (_, id) in outgoing {
+        sends(&shop, &format!("chain close {}", id.as_str().unwrap()));
+    }
+    sends(&shop, "points reverse --sale loot --reference undo");
+    enact(cluster, &words("member resume TEA"));
+    assert_eq!(shop.balance(cluster, 1), before);
+
+    // The member secret was derived from the old key. A receipt still finds the customer's card.
+    let numbers = cluster.write("numbers", b"7,receipt\r\n8\r\n");
+    let secret = cluster.path("secret");
+    let rotate = format!(
+        "points rotate-secret {numbers} -O {secret} --lost-secret --key {}",
+        shop.key
+    );
+    cluster.run(&words(&rotate));
+    let balance = format!(
+        "points balance --member 7 --member-secret {secret} --key {}",
+        shop.key
+    );
+    assert_eq!(cluster.json(&words(&balance))["balance"], "70");
+
+    // Nobody leaves with what it owes, and the books say when backing is out of reach.
+    assert_says(
+        &gateway.fails(cluster, &words("member leave")),
+        "wmall chain positions",
+    );
+    enact(cluster, &["member", "suspend", &gateway.address]);
+    assert_says(&cluster.run(&words("reserve show")), "out of reach");
+    cluster.wait_answer(&["health"], "health reports the gateway", LONG, |health| {
+        health.to_string().contains("BACKING_UNREACHABLE")
+    });
+}
+
+#[test]
+#[ignore = "test-all"]
+fn statements_timers_and_exports_survive_a_successor() {
+    let cluster = &up_with_merchants(&["1"]);
+    let [shop, operator] = ["merchant-1", "operator"].map(|name| User::of_devnet(cluster, name));
+    let later = format!(
+        "chain transfer {} --asset POINT --amount 200 --after 30days",
+        operator.address
+    );
+    let scheduled = shop.sends(cluster, &words(&later));
+    let inherited = shop.balance(cluster, 1);
+    let tables = cluster.path("tables");
+    let export = || {
+        cluster.json(&[
+            "data",
+            "export",
+            "--account",
+            &shop.address,
+            "--dir",
+            &tables,
+        ])
+    };
+    wait_for_receipt(cluster, &scheduled);
+    export();
+
+    let run = |args: &[&str]| {
+        let output = wmall(args);
+        assert!(output.status.success(), "{args:?}: {output:?}");
+    };
+    let text = |path: PathBuf| path.display().to_string();
+    let genesis = text(cluster.folder().join("genesis"));
+    let next = cluster.path("next");
+    VALIDATORS
+        .iter()
+        .for_each(|validator| cluster.devnet("stop", validator, &[]));
+    run(&[
+        "--config",
+        &text(cluster.node_config(VALIDATORS[0])),
+        "validator",
+        "snapshot",
+    ]);
+    let snapshots = text(home(cluster, VALIDATORS[0]).join("data/snapshots"));
+    run(&words(&format!(
+        "chain genesis new --dir {next} --successor-of {genesis} --snapshots {snapshots} --council {}",
+        operator.public_key
+    )));
+    std::fs::remove_dir_all(&genesis).unwrap();
+    for validator in VALIDATORS {
+        let path = cluster.node_config(validator);
+        let key = home(cluster, validator).join("validator.key");
+        let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+        config.remove("archive");
+        std::fs::write(&path, config.to_string()).unwrap();
+        std::fs::remove_dir_all(home(cluster, validator).join("data")).unwrap();
+        std::fs::remove_file(&key).unwrap();
+        run(&["--config", &text(path), "validator", "init"]);
+        run(&words(&format!(
+            "chain genesis add --dir {next} --key {} --address {}",
+            text(key),
+            config["listen"].as_str().unwrap()
+        )));
+    }
+    std::fs::rename(&next, &genesis).unwrap();
+    VALIDATORS
+        .iter()
+        .for_each(|validator| cluster.devnet("start", validator, &[]));
+    wait_for(cluster, "the successor runs", is_active);
+    wait_for_receipt(
+        cluster,
+        &operator.sends(cluster, &["chain", "transfer", &shop.address, "1"]),
+    );
+
+    let cancelled = shop.sends(
+        cluster,
+        &["chain", "cancel", scheduled["id"].as_str().unwrap()],
+    );
+    wait_for_receipt(cluster, &cancelled);
+    let statement = cluster.json(&["chain", "statement", &shop.address, "--asset", "POINT"]);
+    assert_eq!(statement["opening_text"], inherited.to_string());
+    assert_eq!(statement["changes"][0]["balance"], inherited + 2_000_000);
+
+    let added = export();
+    assert_eq!(added["rows"]["movements"], 2, "{added}");
+    assert_eq!(export()["rows"], serde_json::json!({}));
+    let opening =
+        &wmall_tests::fixture::files_below(&Path::new(&tables).join("opening_balances"))[0];
+    assert_says(
+        &std::fs::read_to_string(opening).unwrap(),
+        &format!("\"units\":{inherited}"),
+    );
+}
