@@ -131,6 +131,7 @@ impl Restored {
         _ports.lock().unwrap();
         let cluster = Cluster {
             dir: tempfile::tempdir().unwrap(),
+            observer: Default::default(),
         };
         unpack(release, cluster.dir.path());
         reissue(cluster.dir.path());

@@ -11,8 +11,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use wmall_chain_api::{ChainApiClient, ChainConfig, Hex, StatusView, TransactionState};
-use wmall_client::{ChainClient, ChainError, ClientConfig};
+use wmall_chain_api::{ChainApiClient, Hex, StatusView, TransactionState};
+use wmall_client::{ChainClient, ChainConfig, ChainError, ClientConfig};
 use wmall_proto::Address;
 
 use crate::fixture::{V0_3_0, cached_release};

@@ -44,13 +44,13 @@ mod tests {
 
     #[test]
     fn proof_holds_for_one_key_and_one_chain() {
-        let key = KeyFile::from_seed([1; 32]);
+        let key = KeyFile::generate().unwrap();
         let proof = prove_session(&key, Hex([7; 32]));
         assert_eq!(verify_session(&proof, Hex([7; 32])), Some(key.public()));
         assert_eq!(verify_session(&proof, Hex([8; 32])), None);
         assert_eq!(verify_session(&proof[..191], Hex([7; 32])), None);
 
-        let other = Hex(KeyFile::from_seed([2; 32]).public());
+        let other = Hex(KeyFile::generate().unwrap().public());
         assert_eq!(
             verify_session(&format!("{other}{}", &proof[64..]), Hex([7; 32])),
             None

@@ -131,7 +131,7 @@ impl<'a> Bill<'a> {
         }
         // Otherwise an exempt action could add any number of senders.
         let is_own = self.payer == self.unsigned.sender;
-        let exemption = if is_own {
+        let exemption = if is_own && self.runtime.knows(&self.unsigned.body, self.rules.protocol) {
             self.runtime.exemption(self.unsigned)
         } else {
             allowance::Exemption::Never

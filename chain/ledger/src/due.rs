@@ -412,14 +412,14 @@ mod tests {
             let half = times.len() / 2;
             (0..half).for_each(|n| add(&mut state, &mut expected, n));
             for _ in 0..taken {
-                let due = Cursor::new(Priority::User).pop(&mut state, Time(10)).map(|due| due.body.payload[0]);
+                let due = Cursor::new(Priority::User).pop(&mut state, Time(10)).map(|(_, due)| due.body.payload[0]);
                 let first = expected.first_entry().filter(|e| e.key().0 <= 10).map(|e| e.remove());
                 prop_assert_eq!(due, first);
             }
             (half..times.len()).for_each(|n| add(&mut state, &mut expected, n));
             prop_assert_eq!(next(&state), expected.keys().next().map(|(at, _)| Time(*at)));
             while let Some((_, n)) = expected.pop_first() {
-                prop_assert_eq!(Cursor::new(Priority::User).pop(&mut state, Time(20)).map(|due| due.body.payload[0]), Some(n));
+                prop_assert_eq!(Cursor::new(Priority::User).pop(&mut state, Time(20)).map(|(_, due)| due.body.payload[0]), Some(n));
             }
             prop_assert!(Cursor::new(Priority::User).pop(&mut state, Time(20)).is_none());
             state.keep();

@@ -76,6 +76,11 @@ pub trait Runtime {
         &[RESTRICTED]
     }
 
+    /// Whether an action exists under a protocol. A later one gets no exemption, as in a release that cannot decode it.
+    fn knows(&self, _body: &Body, _protocol: u16) -> bool {
+        true
+    }
+
     /// Whether an action can do without an allowance, from protocol 4 on.
     fn exemption(&self, _unsigned: &Unsigned) -> Exemption {
         Exemption::Never

@@ -13,7 +13,7 @@ use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::{BlockReader, PrunedBlocks};
-use crate::storage::snapshots::Inherited;
+use crate::storage::snapshots::OpeningState;
 use crate::sync::{Server, SyncStatus, Syncer};
 use crate::workers::Workers;
 
@@ -32,7 +32,7 @@ pub(crate) struct Parts {
     pub(crate) clock: Arc<Clock>,
     pub(crate) workers: Arc<Workers>,
     /// Set if the chain is a successor.
-    pub(crate) inherited: Option<Arc<Inherited>>,
+    pub(crate) inherited: Option<Arc<OpeningState>>,
 }
 
 impl Parts {

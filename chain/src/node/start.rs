@@ -28,6 +28,7 @@ use crate::storage::batch_log::BatchLog;
 use crate::storage::block_log::{BlockLog, log_error};
 use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
+use crate::storage::snapshots::OpeningState;
 use crate::storage::snapshots::{Inherited, Snapshots};
 use crate::storage::state::Head;
 use crate::storage::state::LedgerState;
@@ -191,7 +192,8 @@ pub(crate) fn open(
         sync,
         clock,
         workers,
-        inherited: inherited.map(Arc::new),
+        inherited: inherited
+            .map(|inherited| Arc::new(OpeningState::new(inherited, genesis.clone(), sections))),
     };
     Ok(Opened {
         parts: Arc::new(parts),

@@ -47,7 +47,7 @@ use crate::network::Peers;
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
-use crate::storage::snapshots::Inherited;
+use crate::storage::snapshots::OpeningState;
 use crate::storage::state::LedgerState;
 use crate::sync::SyncStatus;
 use crate::workers::{Share, Workers};
@@ -79,7 +79,7 @@ pub(crate) struct RpcHandles {
     pub(crate) sync: Arc<SyncStatus>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) workers: Arc<Workers>,
-    pub(crate) inherited: Option<Arc<Inherited>>,
+    pub(crate) inherited: Option<Arc<OpeningState>>,
 }
 
 /// The implementation of the RPC API. Each connection has its own clone.

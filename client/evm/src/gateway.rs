@@ -227,8 +227,21 @@ impl<'a> Gateway<'a> {
     }
 
     async fn take_withdrawals(&self, owed: u64, problems: &mut Problems) -> Result<()> {
+        let frozen: Option<Vec<wmall_ledger::AccountId>> = self
+            .chain
+            .query_if_known("members", json!("frozen"))
+            .await?;
+        let mut open = self.open_withdrawals().await?;
+        // The ledger would reject their payment, which must not hold up the others.
+        open.retain(|listed| {
+            !frozen
+                .iter()
+                .flatten()
+                .any(|account| *account == listed.holder)
+        });
+
         let mut paid = 0;
-        for listed in self.open_withdrawals().await? {
+        for listed in open {
             // The list can be ahead of the proofs, or behind them. The ledger's health reports one that stays open.
             let Ok(Some(withdrawal)) = self.proven(&WITHDRAWALS, listed.id).await else {
                 continue;

@@ -53,11 +53,8 @@ export type AssetsAct =
 export type AssetsAssetCreated = { asset: number };
 export type BillsBill = { merchant: string; reference: string; units: bigint; in_points: boolean };
 export type MallConversion = { merchant: string; units: bigint; limit: bigint };
-export type MallUnits = { sku: string; quantity: number };
-export type BillsRefund = { lines: Array<MallUnits>; units: bigint | null; restock: boolean; reference: string };
 export type BillsAct =
-  | { pay: { bill: BillsBill; convert: Array<MallConversion>; until_ms: bigint } }
-  | { refund: { bill: BillsBill; refund: BillsRefund } };
+  | { pay: { bill: BillsBill; convert: Array<MallConversion>; until_ms: bigint } };
 export type BillsPayment = { merchant: string; payer: string; transaction: string; at_ms: bigint };
 export type BillsEvent =
   | { repeated: BillsPayment };
@@ -266,6 +263,7 @@ export type MallStockChange =
   | { add: number }
   | { remove: number }
   | { set: number };
+export type MallUnits = { sku: string; quantity: number };
 export type MallPurchase = { merchant: string; lines: Array<MallUnits>; max_total: bigint; min_return_days: number; convert: Array<MallConversion>; address: Uint8Array | null; referrer: string | null; reference: string };
 export type MallStep =
   | "accept"
@@ -304,6 +302,7 @@ export type MallDetail =
   | "market"
   | "category"
   | "product";
+export type BillsRefund = { lines: Array<MallUnits>; units: bigint | null; restock: boolean; reference: string };
 export type MallShopRules = { return_voids_coupon: boolean; only_invited_referrers: boolean };
 export type MallAct =
   | { open: MallTerms }
@@ -328,7 +327,8 @@ export type MallAct =
   | { share_sales: { provider: string | null } }
   | { buy_provider_report: { member: string; provider: string; until_ms: bigint; detail: MallDetail; limit: bigint } }
   | { refund: { order: bigint; refund: BillsRefund } }
-  | { set_rules: { merchant: string; rules: MallShopRules } };
+  | { set_rules: { merchant: string; rules: MallShopRules } }
+  | { refund_bill: { bill: BillsBill; refund: BillsRefund } };
 export type MallOrderState =
   | "placed"
   | "accepted"
@@ -596,8 +596,6 @@ export interface Types {
   AssetsAssetCreated: AssetsAssetCreated;
   BillsBill: BillsBill;
   MallConversion: MallConversion;
-  MallUnits: MallUnits;
-  BillsRefund: BillsRefund;
   BillsAct: BillsAct;
   BillsPayment: BillsPayment;
   BillsEvent: BillsEvent;
@@ -681,6 +679,7 @@ export interface Types {
   MallVariant: MallVariant;
   MallListing: MallListing;
   MallStockChange: MallStockChange;
+  MallUnits: MallUnits;
   MallPurchase: MallPurchase;
   MallStep: MallStep;
   MallTarget: MallTarget;
@@ -695,6 +694,7 @@ export interface Types {
   MallMovement: MallMovement;
   MallReportPrices: MallReportPrices;
   MallDetail: MallDetail;
+  BillsRefund: BillsRefund;
   MallShopRules: MallShopRules;
   MallAct: MallAct;
   MallOrderState: MallOrderState;
@@ -930,11 +930,8 @@ export const LAYOUTS: Record<string, Layout> = {
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
     "BillsBill": ["struct", {"merchant": "account", "reference": "string", "units": "u64", "in_points": "bool"}],
     "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
-    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
-    "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "BillsAct": ["enum", {
         "pay": ["struct", {"bill": "BillsBill", "convert": ["list", "MallConversion"], "until_ms": "u64"}],
-        "refund": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
     }],
     "BillsPayment": ["struct", {"merchant": "account", "payer": "account", "transaction": "id", "at_ms": "u64"}],
     "BillsEvent": ["enum", {
@@ -1172,6 +1169,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "remove": "u32",
         "set": "u32",
     }],
+    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
     "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
     "MallStep": ["enum", {
         "accept": "unit",
@@ -1215,6 +1213,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "category": "unit",
         "product": "unit",
     }],
+    "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "MallShopRules": ["struct", {"return_voids_coupon": "bool", "only_invited_referrers": "bool"}],
     "MallAct": ["enum", {
         "open": "MallTerms",
@@ -1240,6 +1239,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "buy_provider_report": ["struct", {"member": "account", "provider": "account", "until_ms": "u64", "detail": "MallDetail", "limit": "u64"}],
         "refund": ["struct", {"order": "u64", "refund": "BillsRefund"}],
         "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
+        "refund_bill": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",

@@ -253,6 +253,23 @@ impl Context<'_, '_> {
                 .is_some_and(|terms| terms.freezable)
     }
 
+    /// Like [`Self::transfer`], for units that a module's account gives back to their owner. A freeze of the merchant
+    /// behind them does not prevent that, because they pass to nobody else. Internal and unstable.
+    #[doc(hidden)]
+    pub fn give_back(
+        &mut self,
+        (pot, owner): (&AccountId, &AccountId),
+        asset: AssetId,
+        units: u64,
+    ) -> Result<(), MoneyError> {
+        if !self.is_active(Rule::Freezes) || !freeze::blocks(self.state, pot, asset) {
+            return self.transfer((pot, owner), asset, units);
+        }
+
+        self.step(|this| this.pots.contains(pot))?;
+        self.move_units((*pot, *owner), asset, units)
+    }
+
     /// Fails if a freeze of any kind keeps an asset from leaving an account.
     /// Internal and unstable.
     #[doc(hidden)]
@@ -300,7 +317,9 @@ impl Context<'_, '_> {
         }
     }
 
-    fn check_not_reserved(&self, id: &AccountId) -> Result<(), Fault> {
+    /// Fails if an id lies in the key range of a table. Internal and unstable.
+    #[doc(hidden)]
+    pub fn check_not_reserved(&self, id: &AccountId) -> Result<(), Fault> {
         if self.is_active(Rule::ReservedAccounts) && keys::is_reserved(id) {
             Err(Fault::ReservedAccount)
         } else {

@@ -124,6 +124,10 @@ impl Runtime for Modules {
         action(body).is_some_and(|action| action.is_follow_up())
     }
 
+    fn knows(&self, body: &Body, protocol: u16) -> bool {
+        find(body.module).is_ok_and(|module| (module.action)(&body.payload, protocol).is_ok())
+    }
+
     fn exemption(&self, unsigned: &Unsigned) -> Exemption {
         match action(&unsigned.body) {
             Some(action)

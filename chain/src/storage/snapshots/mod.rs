@@ -32,7 +32,7 @@ use super::state::{LedgerState, NewState};
 use crate::error::RunError;
 
 pub(crate) use self::fetch::{Fetching, NextFile};
-pub(crate) use self::succeed::Inherited;
+pub(crate) use self::succeed::{Inherited, OpeningState};
 pub use self::succeed::{SuccessionError, check_succession, succeed};
 pub(crate) use self::take::take;
 

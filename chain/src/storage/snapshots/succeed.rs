@@ -1,11 +1,14 @@
 //! Starts a successor chain from the last state of a chain that has permanently lost its quorum.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use wmall_chain_runtime::{Sections, launch};
 use wmall_ledger::{
-    AccountId, AssetId, Genesis, LightClient, Predecessor, StateError, account_key, holding_key,
+    AccountId, AssetId, Genesis, Key, LightClient, Predecessor, State, StateError, WithWrites,
+    Writes, account_key, holding_key,
 };
 use wmall_rbft::{Digest, Sequence};
 use wmall_runtime::folder::write_durably;
@@ -183,20 +186,25 @@ impl Inherited {
         }))
     }
 
-    /// Returns an account's encoded holdings in the snapshot: that of `asset`, or up to `max` of all.
-    pub(crate) fn holdings(
+    /// Verifies each part of the snapshot and adds its leaves to `state`.
+    pub(crate) fn build(&self, state: &NewState) -> Result<(), StateError> {
+        self.snapshots
+            .build(&self.snapshot, state)
+            .map_err(|e| StateError(e.to_string()))
+    }
+}
+
+impl State for Inherited {
+    fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
+        Ok(self.entries(*key..=*key, 1)?.pop().map(|(_, value)| value))
+    }
+
+    fn entries(
         &self,
-        account: &AccountId,
-        asset: Option<AssetId>,
+        keys: RangeInclusive<Key>,
         max: usize,
-    ) -> Result<Vec<Vec<u8>>, StateError> {
+    ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let index = &self.snapshot.index;
-        let mut keys = [account_key(account); 2];
-        match asset {
-            Some(asset) => keys = [holding_key(account, asset); 2],
-            None => keys[1][16..].fill(u8::MAX),
-        }
-        let keys = keys[0]..=keys[1];
         let damaged = |why: &dyn std::fmt::Display| {
             StateError(format!("cannot read the predecessor's snapshot: {why}"))
         };
@@ -208,12 +216,7 @@ impl Inherited {
             let leaves = index
                 .read_part(number, &bytes)
                 .map_err(|why| damaged(&why))?;
-            found.extend(
-                leaves
-                    .into_iter()
-                    .filter(|(key, _)| keys.contains(key) && *key != account_key(account))
-                    .map(|(_, holding)| holding),
-            );
+            found.extend(leaves.into_iter().filter(|(key, _)| keys.contains(key)));
             if found.len() >= max {
                 break;
             }
@@ -222,11 +225,53 @@ impl Inherited {
         found.truncate(max);
         Ok(found)
     }
+}
 
-    /// Verifies each part of the snapshot and adds its leaves to `state`.
-    pub(crate) fn build(&self, state: &NewState) -> Result<(), StateError> {
-        self.snapshots
-            .build(&self.snapshot, state)
-            .map_err(|e| StateError(e.to_string()))
+/// The state of a successor before its first block.
+pub(crate) struct OpeningState {
+    inherited: Inherited,
+    genesis: Genesis,
+    sections: Sections,
+    /// What the genesis changes. It is computed on first use.
+    writes: OnceLock<Writes>,
+}
+
+impl OpeningState {
+    pub(crate) fn new(inherited: Inherited, genesis: Genesis, sections: Sections) -> Self {
+        Self {
+            inherited,
+            genesis,
+            sections,
+            writes: OnceLock::new(),
+        }
+    }
+
+    /// Returns an account's encoded holdings: that of `asset`, or up to `max` of all.
+    pub(crate) fn holdings(
+        &self,
+        account: &AccountId,
+        asset: Option<AssetId>,
+        max: usize,
+    ) -> Result<Vec<Vec<u8>>, StateError> {
+        let writes = match self.writes.get() {
+            Some(writes) => writes,
+            None => {
+                let writes = launch(&self.genesis, &self.sections, &self.inherited)
+                    .map_err(|why| StateError(why.to_string()))?;
+                self.writes.get_or_init(|| writes)
+            }
+        };
+
+        let mut keys = [account_key(account); 2];
+        match asset {
+            Some(asset) => keys = [holding_key(account, asset); 2],
+            None => keys[1][16..].fill(u8::MAX),
+        }
+
+        let entries = WithWrites(&self.inherited, writes).entries(keys[0]..=keys[1], max + 1)?;
+        let holdings = entries
+            .into_iter()
+            .filter(|(key, _)| *key != account_key(account));
+        Ok(holdings.map(|(_, holding)| holding).take(max).collect())
     }
 }

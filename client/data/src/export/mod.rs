@@ -219,6 +219,12 @@ pub async fn export(
 ) -> Result<Exported, ExportError> {
     let _lock = to.lock()?;
     let mut cursor = Cursor::open(to, &chain.lineage().await?, scope).await?;
+    // The height refers to the chain on which the export began.
+    let from_height = if cursor.successions > 0 {
+        0
+    } else {
+        from_height
+    };
     let head = chain
         .any()
         .await?

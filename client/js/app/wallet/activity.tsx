@@ -27,6 +27,7 @@ function changes({ events }: Executed, account: string): [number, bigint][] {
 async function titleOf(session: Session, { action, sender }: Executed, isCredit: boolean): Promise<string> {
   if (action && "bills" in action) return t("Paid at {0}", await session.name(action.bills.pay.bill.merchant));
   if (action && "exchange" in action) return t("Converted");
+  if (action && "mall" in action && typeof action.mall === "object" && "refund_bill" in action.mall) return t("Refund");
   if (action && "mall" in action) return isCredit ? t("From an order") : t("Order placed");
   if (action && "reserve" in action && !isCredit) return t("Withdrawal");
   if (action && "payments" in action && "transfer" in action.payments) {

@@ -78,15 +78,10 @@ AssetsAct = (
 AssetsAssetCreated = TypedDict("AssetsAssetCreated", {"asset": int})
 BillsBill = TypedDict("BillsBill", {"merchant": str, "reference": str, "units": int, "in_points": bool})
 MallConversion = TypedDict("MallConversion", {"merchant": str, "units": int, "limit": int})
-MallUnits = TypedDict("MallUnits", {"sku": str, "quantity": int})
-BillsRefund = TypedDict("BillsRefund", {"lines": list[MallUnits], "units": int | None, "restock": bool, "reference": str})
 BillsAct_PayFields = TypedDict("BillsAct_PayFields", {"bill": BillsBill, "convert": list[MallConversion], "until_ms": int})
 BillsAct_Pay = TypedDict("BillsAct_Pay", {"pay": BillsAct_PayFields})
-BillsAct_RefundFields = TypedDict("BillsAct_RefundFields", {"bill": BillsBill, "refund": BillsRefund})
-BillsAct_Refund = TypedDict("BillsAct_Refund", {"refund": BillsAct_RefundFields})
 BillsAct = (
     BillsAct_Pay
-    | BillsAct_Refund
 )
 BillsPayment = TypedDict("BillsPayment", {"merchant": str, "payer": str, "transaction": str, "at_ms": int})
 BillsEvent_Repeated = TypedDict("BillsEvent_Repeated", {"repeated": BillsPayment})
@@ -474,6 +469,7 @@ MallStockChange = (
     | MallStockChange_Remove
     | MallStockChange_Set
 )
+MallUnits = TypedDict("MallUnits", {"sku": str, "quantity": int})
 MallPurchase = TypedDict("MallPurchase", {"merchant": str, "lines": list[MallUnits], "max_total": int, "min_return_days": int, "convert": list[MallConversion], "address": bytes | None, "referrer": str | None, "reference": str})
 MallStep_RejectFields = TypedDict("MallStep_RejectFields", {"reason": str})
 MallStep_Reject = TypedDict("MallStep_Reject", {"reject": MallStep_RejectFields})
@@ -529,6 +525,7 @@ MallReportPrices = TypedDict("MallReportPrices", {"market": int, "category": int
 MallDetail = (
     Literal["market", "category", "product"]
 )
+BillsRefund = TypedDict("BillsRefund", {"lines": list[MallUnits], "units": int | None, "restock": bool, "reference": str})
 MallShopRules = TypedDict("MallShopRules", {"return_voids_coupon": bool, "only_invited_referrers": bool})
 MallAct_Open = TypedDict("MallAct_Open", {"open": MallTerms})
 MallAct_ListFields = TypedDict("MallAct_ListFields", {"merchant": str, "products": list[MallListing]})
@@ -569,6 +566,8 @@ MallAct_RefundFields = TypedDict("MallAct_RefundFields", {"order": int, "refund"
 MallAct_Refund = TypedDict("MallAct_Refund", {"refund": MallAct_RefundFields})
 MallAct_SetRulesFields = TypedDict("MallAct_SetRulesFields", {"merchant": str, "rules": MallShopRules})
 MallAct_SetRules = TypedDict("MallAct_SetRules", {"set_rules": MallAct_SetRulesFields})
+MallAct_RefundBillFields = TypedDict("MallAct_RefundBillFields", {"bill": BillsBill, "refund": BillsRefund})
+MallAct_RefundBill = TypedDict("MallAct_RefundBill", {"refund_bill": MallAct_RefundBillFields})
 MallAct = (
     Literal["close", "unstake"]
     | MallAct_Open
@@ -592,6 +591,7 @@ MallAct = (
     | MallAct_BuyProviderReport
     | MallAct_Refund
     | MallAct_SetRules
+    | MallAct_RefundBill
 )
 MallOrderState = (
     Literal["placed", "accepted", "shipped", "received", "returning", "disputed", "closed", "returned", "rejected", "cancelled", "expired"]
@@ -1056,11 +1056,8 @@ LAYOUTS: dict[str, list[Any]] = {
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
     "BillsBill": ["struct", {"merchant": "account", "reference": "string", "units": "u64", "in_points": "bool"}],
     "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
-    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
-    "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "BillsAct": ["enum", {
         "pay": ["struct", {"bill": "BillsBill", "convert": ["list", "MallConversion"], "until_ms": "u64"}],
-        "refund": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
     }],
     "BillsPayment": ["struct", {"merchant": "account", "payer": "account", "transaction": "id", "at_ms": "u64"}],
     "BillsEvent": ["enum", {
@@ -1298,6 +1295,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "remove": "u32",
         "set": "u32",
     }],
+    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
     "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
     "MallStep": ["enum", {
         "accept": "unit",
@@ -1341,6 +1339,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "category": "unit",
         "product": "unit",
     }],
+    "BillsRefund": ["struct", {"lines": ["list", "MallUnits"], "units": ["option", "u64"], "restock": "bool", "reference": "string"}],
     "MallShopRules": ["struct", {"return_voids_coupon": "bool", "only_invited_referrers": "bool"}],
     "MallAct": ["enum", {
         "open": "MallTerms",
@@ -1366,6 +1365,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "buy_provider_report": ["struct", {"member": "account", "provider": "account", "until_ms": "u64", "detail": "MallDetail", "limit": "u64"}],
         "refund": ["struct", {"order": "u64", "refund": "BillsRefund"}],
         "set_rules": ["struct", {"merchant": "account", "rules": "MallShopRules"}],
+        "refund_bill": ["struct", {"bill": "BillsBill", "refund": "BillsRefund"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",

@@ -338,6 +338,11 @@ pub enum Act {
         merchant: AccountId,
         rules: ShopRules,
     },
+    /// The merchant or its staff gives back a part of a bill's payment.
+    RefundBill {
+        bill: crate::bills::Bill,
+        refund: Refund,
+    },
 }
 
 impl Act {

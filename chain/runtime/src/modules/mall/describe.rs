@@ -306,6 +306,10 @@ impl Action for Act {
             Self::Refund { order, refund } => {
                 refund.describe(message!("order {order}", order), in_point)
             }
+            Self::RefundBill { bill, refund } => {
+                let what = message!("the bill {bill}", bill = &bill.reference);
+                refund.describe(what, |units| bill.show(units))
+            }
             Self::SetRules { merchant, rules } => {
                 let term = |is_set| Part::term(if is_set { "yes" } else { "no" });
                 say!("Set the rules of {merchant}", merchant)
@@ -352,6 +356,10 @@ impl Action for Act {
             | Self::Stock { merchant, .. }
             | Self::Bid { merchant, .. }
             | Self::SetRules { merchant, .. }
+            | Self::RefundBill {
+                bill: crate::bills::Bill { merchant, .. },
+                ..
+            }
             | Self::SetPolicy { merchant, .. }
             | Self::SetSales { merchant, .. }
             | Self::SetServices { merchant, .. }
@@ -387,6 +395,7 @@ impl Action for Act {
             Self::Bid { units, .. }
             | Self::BuyReport { limit: units, .. }
             | Self::BuyProviderReport { limit: units, .. } => *units,
+            Self::RefundBill { bill, refund } if !bill.in_points => refund.units.unwrap_or(0),
             _ => 0,
         }
     }
@@ -415,12 +424,15 @@ impl Action for Act {
             | Self::Update { .. }
             | Self::Bid { .. }
             | Self::BuyReport { .. } => 0,
-            Self::Refund { .. } | Self::SetRules { .. } => 5,
+            Self::Refund { .. } | Self::RefundBill { .. } | Self::SetRules { .. } => 5,
             _ => 4,
         }
     }
 
     fn is_exit(&self) -> bool {
-        matches!(self, Self::Unstake | Self::Refund { .. })
+        matches!(
+            self,
+            Self::Unstake | Self::Refund { .. } | Self::RefundBill { .. }
+        )
     }
 }

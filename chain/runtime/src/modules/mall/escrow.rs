@@ -149,6 +149,16 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         self.enter(state, Some(after(self.context, length)), note);
     }
 
+    /// Gives the current state a new deadline, after its timer has run.
+    pub(super) fn extend(&mut self, length: &ModuleParameter) {
+        let at_ms = after(self.context, length);
+        let timer = self
+            .context
+            .schedule_cancellable(Time(at_ms), encode(&Due::Order(self.order.id)));
+        self.order.timer = timer.0;
+        self.order.deadline_ms = Some(at_ms);
+    }
+
     /// Enters the state in which the order waits for the last return period to end.
     pub(super) fn receive(&mut self) {
         let days = self

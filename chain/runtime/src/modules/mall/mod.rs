@@ -204,6 +204,12 @@ impl Module for Mall {
                     refunds::refund(context, order, refund)
                 })
             }
+            Act::RefundBill {
+                ref bill,
+                ref refund,
+            } => once(context, &refund.reference, &act.body(), |context| {
+                crate::bills::refund(context, bill, refund)
+            }),
             Act::SetRules { merchant, rules } => {
                 context.put(&SHOP_RULES, &managed(context, &merchant)?.account, &rules);
                 Ok(())

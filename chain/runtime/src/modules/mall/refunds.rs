@@ -139,6 +139,14 @@ impl Escrow<'_, '_, '_> {
         }
 
         let units = self.select(refund, self.order.refunded)?;
+        // Otherwise a shop could take goods out of the order, and their price with them, without the buyer.
+        let price = self.charges.price_after(&self.lines, self.order.refunded);
+        require(
+            self.context,
+            units >= price,
+            "a refund of goods from the escrow must cover their price",
+        )?;
+
         members::spend(self.context, &self.order.merchant, units)?;
         self.release_stock(refund.restock)?;
         self.refund_returning(units)?;
@@ -154,6 +162,11 @@ impl Escrow<'_, '_, '_> {
     }
 
     fn refund_after_closing(mut self, refund: &Refund) -> Outcome {
+        if self.order.payout.is_none() {
+            let reason = "the order was refunded in full when it ended";
+            return Err(self.context.reject(Error::WrongState.into(), reason));
+        }
+
         let at = Position(self.order.id.into());
         let mut late = self.context.get(&LATE_REFUNDS, &at).unwrap_or_default();
         late.quantities.resize(self.lines.len(), 0);

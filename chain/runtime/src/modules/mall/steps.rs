@@ -366,7 +366,9 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
     let mut escrow = Escrow::load(context, order, |_| Ok(()))?;
     match escrow.order.state {
         Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
-        Shipped | Received | Disputed if escrow.is_paused() => return Err(Fault::Suspended.into()),
+        // The arbiter must have time to rule after the freeze.
+        Disputed if escrow.is_paused() => escrow.extend(&ARBITRATION),
+        Shipped | Received if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Shipped => escrow.receive(),
         // A frozen shop could not object, so an arbiter gets the chance.
         Returning if escrow.context.is_suspended(&escrow.order.merchant) => {

@@ -86,8 +86,8 @@ pub(crate) enum GenesisCommand {
 // The option of every command that creates a genesis. A doc comment here would replace the command's help.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct ProtocolArg {
-    /// Protocol version of the first block. Choose 3 if a validator or a follower runs release 0.2.0, which also
-    /// needs a store below feature level 7.
+    /// Protocol version of the first block. Choose 4 if a validator or a follower runs release 0.3.0, and 3 for
+    /// release 0.2.0, which also needs a store below feature level 7.
     #[arg(long, default_value_t = NEWEST_PROTOCOL, value_name = "N", value_parser = clap::value_parser!(u16).range(3..=i64::from(NEWEST_PROTOCOL)))]
     protocol: u16,
 }

@@ -2,7 +2,7 @@
 
 use wmall_chain_api::{Bytes, EntryView, PlaceView, Subject};
 use wmall_chain_runtime::records::Record;
-use wmall_chain_runtime::{Change, Description, Style, description};
+use wmall_chain_runtime::{Change, Description, Part, Style, contracts, description};
 use wmall_ledger::{Receipt, Transaction, decode};
 
 use super::account::{AccountOf, address, id_of, parse_account};
@@ -62,6 +62,50 @@ pub(crate) struct Entry {
     /// Data of the record, if the transaction stores one.
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<Bytes>,
+    /// Present if the caller sees only that the transaction has paid one of its contracts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    contract_payment: Option<ContractPayment>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ContractPayment {
+    contract: u32,
+    payer: Hex,
+    funds: contracts::Funds,
+    reference: String,
+}
+
+impl ContractPayment {
+    fn of(receipt: &Receipt) -> Option<Self> {
+        contracts::Event::of(receipt).find_map(|event| match event {
+            contracts::Event::Paid {
+                contract,
+                payer,
+                funds,
+                reference,
+                ..
+            } => Some(Self {
+                contract,
+                payer: payer.into(),
+                funds,
+                reference,
+            }),
+            _ => None,
+        })
+    }
+
+    fn render(&self, style: &mut Style<'_>) -> String {
+        let amount = Part::Amount {
+            asset: self.funds.asset,
+            units: self.funds.units,
+        }
+        .render(style);
+        let paid = format!("Paid {amount} to contract {}", self.contract);
+        match self.reference.as_str() {
+            "" => paid,
+            reference => format!("{paid}, reference {reference:?}"),
+        }
+    }
 }
 
 impl Entry {
@@ -97,23 +141,23 @@ impl Entry {
             data: unsigned
                 .and_then(|unsigned| Record::of(&unsigned.body))
                 .map(|record| Bytes(record.data)),
+            contract_payment: receipt
+                .as_ref()
+                .filter(|_| unsigned.is_none())
+                .and_then(ContractPayment::of),
         })
     }
 
     fn row(&self, style: &mut Style<'_>) -> Vec<String> {
-        let summary = self
-            .description
-            .as_ref()
-            .map_or(HIDDEN.into(), |action| action.render(style));
+        let (sender, summary) = match (&self.description, &self.contract_payment) {
+            (Some(action), _) => (address(self.sender), action.render(style)),
+            (None, Some(payment)) => (address(payment.payer), payment.render(style)),
+            (None, None) => ("-".into(), HIDDEN.into()),
+        };
         let done = match (self.code, self.repeats) {
             (0, None) => summary,
             (0, Some(first)) => format!("{summary}: {}", no_payment(first)),
             (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
-        };
-        let sender = if self.description.is_none() {
-            "-".into()
-        } else {
-            address(self.sender)
         };
         vec![
             self.height.to_string(),

@@ -1,6 +1,7 @@
 //! `wmall points refund-bill`.
 
-use wmall_chain_runtime::bills::{Act, Bill, Refund};
+use wmall_chain_runtime::bills::{Bill, Refund};
+use wmall_chain_runtime::mall::Act;
 
 use super::merchant::{Acting, parse_point};
 use crate::cmd::chain::prelude::*;
@@ -51,7 +52,7 @@ pub(super) async fn refund(
     execute(
         context,
         chain,
-        Act::Refund { bill, refund }.body(),
+        Act::RefundBill { bill, refund }.body(),
         &args.acting.execute,
     )
     .await

@@ -70,7 +70,7 @@ pub(crate) enum MemberCommand {
         #[command(flatten)]
         out: DecisionFile,
     },
-    /// Draft a council decision that freezes a member's account, staff and deposit.
+    /// Draft a council decision that freezes a member's account, staff, deposit and points.
     #[command(after_help = "wmall member suspend TEA --out decision.bin")]
     Suspend(StatusArgs),
     /// Draft a council decision that ends a suspension.

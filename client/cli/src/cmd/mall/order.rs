@@ -477,6 +477,10 @@ async fn refund_action(
             order,
             step: Step::RefundAll { restock },
         },
+        false if !refund.reference.is_empty() => {
+            return Err(Failure::usage("--reference needs goods, --amount or --all")
+                .hint("a return is refunded only once, so leave the reference out"));
+        }
         false => Act::Update {
             order,
             step: Step::Refund { restock },

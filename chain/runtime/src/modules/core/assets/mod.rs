@@ -145,6 +145,9 @@ fn release(context: &mut Context<'_, '_>, asset: AssetId, to: AccountId, units: 
         to
     };
     let pot = context.pot(SCHEDULED);
-    context.transfer((&pot, &to), asset, units)?;
+    match to == context.sender {
+        true => context.give_back((&pot, &to), asset, units)?,
+        false => context.transfer((&pot, &to), asset, units)?,
+    }
     move_cover(context, asset, context.sender, Some(to), units)
 }

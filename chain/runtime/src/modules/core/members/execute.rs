@@ -84,7 +84,8 @@ pub(super) enum Request {
 }
 
 fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
-    context.check_account(account)?;
+    // A contract can be a till, although its account takes no plain transfers.
+    context.check_not_reserved(account)?;
     let (count, had) = context
         .get(&GRANTS, account)
         .unwrap_or_else(|| (0, context.get(&PERMITS, account).is_some()));

@@ -18,6 +18,15 @@ pub(super) fn freeze(
     let since_ms = context
         .get(&FREEZES, account)
         .map_or(context.time.0, |freeze| freeze.since_ms);
+    freeze_since(context, account, since_ms, has_new_key)
+}
+
+fn freeze_since(
+    context: &mut Context<'_, '_>,
+    account: &AccountId,
+    since_ms: u64,
+    has_new_key: bool,
+) -> Outcome {
     let claims = context.get(&PROGRAMS, account).map(|program| program.asset);
     Ok(context.freeze(
         account,
@@ -54,7 +63,8 @@ pub(super) fn status(context: &Context<'_, '_>, account: &AccountId, has_left: b
 pub(super) fn adopt(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let is_locked_out = context.is_suspended(&member.account);
     if is_locked_out || member.status == Status::Suspended {
-        freeze(context, &member.account, !is_locked_out)?;
+        // Its start is not known, so no earlier signature of the locked key counts.
+        freeze_since(context, &member.account, 0, !is_locked_out)?;
     }
     Ok(())
 }

@@ -95,15 +95,7 @@ impl Module for Members {
 
     /// Serves [`spend`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        if ![
-            POINTS_MODULE,
-            SETTLEMENT_MODULE,
-            MALL_MODULE,
-            EVM_MODULE,
-            BILLS_MODULE,
-        ]
-        .contains(&caller)
-        {
+        if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE, EVM_MODULE].contains(&caller) {
             return Err(Fault::Forbidden.into());
         }
         let (merchant, units) = match decoded(request)? {

@@ -7,7 +7,7 @@ use super::candidates::candidates;
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, Lock};
-use super::parameters::{BALLOT, TERM};
+use super::parameters::{BALLOT, MIN_SUPPORT, TERM, TURNOUT};
 use super::rotation::MAX_SEATS;
 use crate::modules::prelude::*;
 
@@ -135,9 +135,20 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             .chain(context.get(&CAST, &()))
             .max()
             .unwrap_or(0);
-        let rules = locks::VoteRules::of(context, election.from_ms);
-        let has_turnout = cast >= portion(locks::active_weight(context), rules.turnout_bps, BPS);
-        votes.retain(|_, own| has_turnout && *own >= portion(cast, rules.min_support_bps, BPS));
+        // Each read of a parameter costs work, so the reads of protocol 4 must stay as they are.
+        let rules = locks::VoteRules::stored(context, election.from_ms);
+        let rules = rules.as_ref();
+        let turnout_bps =
+            || rules.map_or_else(|| context.parameter(&TURNOUT), |rules| rules.turnout_bps);
+        let support_bps = || {
+            rules.map_or_else(
+                || context.parameter(&MIN_SUPPORT),
+                |rules| rules.min_support_bps,
+            )
+        };
+
+        let has_turnout = cast >= portion(locks::active_weight(context), turnout_bps(), BPS);
+        votes.retain(|_, own| has_turnout && *own >= portion(cast, support_bps(), BPS));
         vacancies = context.get(&VACANCIES, &());
         context.delete(&CAST, &());
         context.delete(&VACANCIES, &());

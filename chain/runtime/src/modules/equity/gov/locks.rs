@@ -42,14 +42,10 @@ impl VoteRules {
     }
 
     /// Returns the rules with which a vote was opened, unless that was before protocol 5.
-    fn stored(context: &Context<'_, '_>, opened_ms: u64) -> Option<Self> {
+    pub(super) fn stored(context: &Context<'_, '_>, opened_ms: u64) -> Option<Self> {
         context
             .is_active(Rule::FixedVoteRules)
             .then(|| context.get(&VOTE_RULES, &opened_ms))?
-    }
-
-    pub(super) fn of(context: &Context<'_, '_>, opened_ms: u64) -> Self {
-        Self::stored(context, opened_ms).unwrap_or_else(|| Self::current(context))
     }
 }
 

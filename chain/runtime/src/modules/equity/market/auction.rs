@@ -145,9 +145,13 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
         auction_ms: None,
         ..Pair::load(context, asset)?
     };
-    let are_points_frozen =
-        context.check_not_frozen(&pot(MARKET_MODULE, CLEARING), asset) == Err(Fault::Suspended);
-    if are_points_frozen && context.is_active(Rule::Freezes) {
+    if context.is_active(Rule::Freezes)
+        && context.check_not_frozen(&pot(MARKET_MODULE, CLEARING), asset) == Err(Fault::Suspended)
+    {
+        // The orders can trade once the freeze of their asset has ended.
+        if pair.bids > 0 && pair.asks > 0 {
+            pair.call_auction(context, asset);
+        }
         context.put(&PAIRS, &asset, &pair);
         return Ok(());
     }

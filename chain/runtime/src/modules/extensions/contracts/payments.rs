@@ -1,7 +1,7 @@
 //! Who has paid a contract, and the return of those payments. Needs protocol 5.
 //!
 //! An owner can return to each payer only what that payer's calls have left in the contract, and
-//! the contract has not paid back.
+//! the contract has not paid back or spent.
 
 use wmall_ledger::{Intake, TableKey};
 
@@ -14,6 +14,20 @@ use crate::settlement::move_cover;
 /// What each account has paid to a contract in an asset, less what it got back, and what its own calls passed on.
 pub(super) const PAYMENTS: Table<Position, (AccountId, Funds)> =
     Table::new(CONTRACTS_MODULE, "payments");
+
+/// The sum of a contract's [`PAYMENTS`] in an asset.
+pub(super) const TOTALS: Table<(u32, AssetId), u128> =
+    Table::new(CONTRACTS_MODULE, "payment-totals");
+
+/// Returns a payer's part of a balance. If the contract has spent some of the payments, all payers share that.
+pub(super) fn returnable(paid: u64, balance: u64, total: u128) -> u64 {
+    let share = u128::from(paid)
+        .saturating_mul(balance.into())
+        .checked_div(total);
+    share
+        .and_then(|share| u64::try_from(share).ok())
+        .map_or(paid, |share| share.min(paid))
+}
 
 /// Changes what an account has paid, and returns the earlier amount.
 pub(super) fn update(
@@ -31,11 +45,23 @@ pub(super) fn update(
     let before = context
         .get(&PAYMENTS, &at)
         .map_or(0, |(_, funds)| funds.units);
-    match change(before) {
-        units if units == before => {}
+    let units = change(before);
+    if units == before {
+        return before;
+    }
+
+    match units {
         0 => context.delete(&PAYMENTS, &at),
         units => context.put(&PAYMENTS, &at, &(payer, Funds { asset, units })),
     }
+    let total = context.get(&TOTALS, &(contract, asset)).unwrap_or(0);
+    context.put(
+        &TOTALS,
+        &(contract, asset),
+        &total
+            .saturating_add(units.into())
+            .saturating_sub(before.into()),
+    );
     before
 }
 
@@ -79,7 +105,7 @@ pub(super) fn give_back(
     )
 }
 
-/// Pays from a disabled contract, and returns what the recipient had paid.
+/// Pays from a disabled contract, and returns the recipient's earlier part of the balance.
 pub(super) fn pay_out(
     context: &mut Context<'_, '_>,
     contract: &Contract,
@@ -91,11 +117,20 @@ pub(super) fn pay_out(
     context.check_account(&to)?;
 
     let from = context.pot(&contract.id.to_string());
+    let balance = context.holding(&from, asset).balance;
+    let total = context.get(&TOTALS, &(contract.id, asset)).unwrap_or(0);
     pay(context, &from, &to, asset, units)?;
     move_cover(context, asset, from, Some(to), units)?;
-    Ok(update(context, contract.id, to, asset, |paid| {
-        paid.saturating_sub(units)
-    }))
+
+    // Each unit that is returned also settles its part of what the contract has spent.
+    let settled = total
+        .saturating_mul(units.into())
+        .div_ceil(balance.max(1).into());
+    let settled = u64::try_from(settled).unwrap_or(u64::MAX).max(units);
+    let paid = update(context, contract.id, to, asset, |paid| {
+        paid.saturating_sub(settled)
+    });
+    Ok(returnable(paid, balance, total))
 }
 
 /// Marks the accounts of a page of earlier contracts. They keep taking plain transfers, on which

@@ -1,7 +1,7 @@
 //! The payments that a contract still has, and that its owner can return.
 
 use super::Contracts;
-use super::payments::PAYMENTS;
+use super::payments::{PAYMENTS, TOTALS, returnable};
 use super::{Act, CONTRACTS, Funds, account_of};
 use crate::framework::positions::Listing;
 use crate::modules::prelude::*;
@@ -18,13 +18,11 @@ impl Positions for Contracts {
         contracts.retain(|(_, contract)| contract.owner == owner);
         for (_, contract) in contracts {
             let id = contract.id;
-            let mut left = std::collections::BTreeMap::new();
 
             for (_, (to, Funds { asset, units })) in listing.scan(&PAYMENTS, positions(id, 0))? {
                 let balance = balance(state, &account_of(id), asset)? as u64;
-                let left = left.entry(asset).or_insert(balance);
-                let units = units.min(*left);
-                *left = left.saturating_sub(units);
+                let total = state.get(&TOTALS, &(id, asset))?.unwrap_or(0);
+                let units = returnable(units, balance, total);
 
                 let action = match contract.is_enabled {
                     true => Act::Stop { contract: id },

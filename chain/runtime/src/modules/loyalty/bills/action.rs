@@ -1,9 +1,9 @@
 //! Actions of the bills module, and their descriptions.
 
-use super::refund::Refund;
 use super::state::{Bill, Payment};
 use crate::mall::Conversion;
 use crate::modules::prelude::*;
+use crate::point::in_point;
 
 /// An action of the bills module.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -18,8 +18,6 @@ pub enum Act {
         convert: Vec<Conversion>,
         until_ms: u64,
     },
-    /// The merchant or its staff gives back a part of a bill's payment.
-    Refund { bill: Bill, refund: Refund },
 }
 
 impl Act {
@@ -46,20 +44,22 @@ pub enum Event {
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
-        let (bill, convert) = match self {
-            Self::Pay { bill, convert, .. } => (bill, convert),
-            Self::Refund { bill, refund } => {
-                let what = message!("the bill {bill}", bill = &bill.reference);
-                return refund.describe(what, |units| bill.show(units));
-            }
-        };
-
-        let Bill {
-            merchant,
-            reference,
+        let Self::Pay {
+            bill:
+                Bill {
+                    merchant,
+                    reference,
+                    units,
+                    in_points,
+                },
+            convert,
             ..
-        } = bill;
-        let amount = bill.show(&bill.units);
+        } = self;
+        let amount = if *in_points {
+            points_of(merchant, units)
+        } else {
+            in_point(units)
+        };
         let points = Part::list(
             convert
                 .iter()
@@ -78,28 +78,17 @@ impl Action for Act {
     }
 
     fn named(self) -> Vec<AccountId> {
-        let (Self::Pay { bill, .. } | Self::Refund { bill, .. }) = self;
+        let Self::Pay { bill, .. } = self;
         vec![bill.merchant]
     }
 
     /// The action does not name its assets, so this counts it for any.
     fn outgoing(&self, _: AssetId) -> u64 {
-        match self {
-            Self::Pay { bill, convert, .. } => convert
-                .iter()
-                .map(|sale| sale.units)
-                .fold(bill.units, u64::max),
-            Self::Refund { bill, refund } if !bill.in_points => refund.units.unwrap_or(0),
-            Self::Refund { .. } => 0,
-        }
-    }
-
-    fn since(&self) -> u16 {
-        if matches!(self, Self::Refund { .. }) {
-            5
-        } else {
-            0
-        }
+        let Self::Pay { bill, convert, .. } = self;
+        convert
+            .iter()
+            .map(|sale| sale.units)
+            .fold(bill.units, u64::max)
     }
 
     fn is_exit(&self) -> bool {

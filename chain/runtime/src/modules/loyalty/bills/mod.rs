@@ -9,10 +9,10 @@ mod state;
 pub use self::action::{Act, Event};
 use self::error::Error;
 pub use self::refund::Refund;
+pub(crate) use self::refund::refund;
 pub(crate) use self::state::REFUNDED;
 pub use self::state::{Bill, PAYMENTS, Payment};
 use crate::modules::prelude::*;
-use crate::payments::once;
 use crate::payments::{MAX_REFERENCE, REFERENCE_RULE};
 use crate::{mall, members, point, points};
 
@@ -31,20 +31,60 @@ impl Module for Bills {
     type Positions = NoPositions;
     type Section = NoSection;
 
-    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        match act {
-            Act::Pay {
-                bill,
-                convert,
-                until_ms,
-            } => pay_bill(context, bill, convert, until_ms),
-            Act::Refund {
-                ref bill,
-                ref refund,
-            } => once(context, &refund.reference, &act.body(), |context| {
-                refund::refund(context, bill, refund)
-            }),
+    fn run(
+        Act::Pay {
+            bill,
+            convert,
+            until_ms,
+        }: Act,
+        context: &mut Context<'_, '_>,
+    ) -> Outcome {
+        let payer = context.sender;
+        let Bill {
+            merchant, units, ..
+        } = bill;
+        if let Some(first) = context.get(&PAYMENTS, &bill) {
+            ensure(first.payer == payer, Error::BillPaid)?;
+            emit(context, Self::NAME, &Event::Repeated(first));
+            return Ok(());
         }
+        ensure(context.time.0 <= until_ms, Error::BillExpired)?;
+        require(
+            context,
+            is_text(&bill.reference, MAX_REFERENCE),
+            REFERENCE_RULE,
+        )?;
+        require(context, units > 0, AMOUNT_RULE)?;
+        require(
+            context,
+            payer != merchant,
+            "a merchant cannot pay its own bill",
+        )?;
+        let max = if bill.in_points {
+            0
+        } else {
+            mall::MAX_CONVERSIONS
+        };
+        require(
+            context,
+            convert.len() <= max,
+            "a payment converts at most 8 kinds of points, and a redemption none",
+        )?;
+        if bill.in_points {
+            points::redeem_for_bill(context, &merchant, units)?;
+        } else {
+            members::active(context, &merchant, members::Role::Merchant)?;
+            mall::sell_all(context, convert)?;
+            pay(context, &payer, &merchant, point::point(context)?, units)?;
+        }
+        let payment = Payment {
+            merchant,
+            payer,
+            transaction: context.id,
+            at_ms: context.time.0,
+        };
+        context.put(&PAYMENTS, &bill, &payment);
+        Ok(())
     }
 
     /// Only auditors get a proof of absence, because it can contain another bill's payment.
@@ -72,58 +112,4 @@ impl Module for Bills {
             "The reference was used before, so nothing changed"
         ))
     }
-}
-
-fn pay_bill(
-    context: &mut Context<'_, '_>,
-    bill: Bill,
-    convert: Vec<mall::Conversion>,
-    until_ms: u64,
-) -> Outcome {
-    let payer = context.sender;
-    let Bill {
-        merchant, units, ..
-    } = bill;
-    if let Some(first) = context.get(&PAYMENTS, &bill) {
-        ensure(first.payer == payer, Error::BillPaid)?;
-        emit(context, Bills::NAME, &Event::Repeated(first));
-        return Ok(());
-    }
-    ensure(context.time.0 <= until_ms, Error::BillExpired)?;
-    require(
-        context,
-        is_text(&bill.reference, MAX_REFERENCE),
-        REFERENCE_RULE,
-    )?;
-    require(context, units > 0, AMOUNT_RULE)?;
-    require(
-        context,
-        payer != merchant,
-        "a merchant cannot pay its own bill",
-    )?;
-    let max = if bill.in_points {
-        0
-    } else {
-        mall::MAX_CONVERSIONS
-    };
-    require(
-        context,
-        convert.len() <= max,
-        "a payment converts at most 8 kinds of points, and a redemption none",
-    )?;
-    if bill.in_points {
-        points::redeem_for_bill(context, &merchant, units)?;
-    } else {
-        members::active(context, &merchant, members::Role::Merchant)?;
-        mall::sell_all(context, convert)?;
-        pay(context, &payer, &merchant, point::point(context)?, units)?;
-    }
-    let payment = Payment {
-        merchant,
-        payer,
-        transaction: context.id,
-        at_ms: context.time.0,
-    };
-    context.put(&PAYMENTS, &bill, &payment);
-    Ok(())
 }

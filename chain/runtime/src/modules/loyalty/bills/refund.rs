@@ -1,4 +1,6 @@
 //! Refunds of orders and bills. Needs protocol 5.
+//!
+//! Both are actions of the mall. Programs rely on `pay` being the only action of the bills module.
 
 use super::error::Error;
 use super::state::{Bill, PAYMENTS, REFUNDED};
@@ -63,7 +65,7 @@ impl Refund {
 }
 
 impl Bill {
-    pub(super) fn show(&self, units: &u64) -> Part {
+    pub(crate) fn show(&self, units: &u64) -> Part {
         if self.in_points {
             points_of(&self.merchant, units)
         } else {
@@ -73,19 +75,28 @@ impl Bill {
 }
 
 /// Refunds a bill in what was paid: a till gives points back, and finance staff pay POINT.
-pub(super) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund) -> Outcome {
+pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund) -> Outcome {
     let right = if bill.in_points {
         Right::Till
     } else {
         Right::Finance
     };
     let merchant = members::authorize(context, &bill.merchant, right)?;
-    let payer = context.get(&PAYMENTS, bill).ok_or(Error::BillUnpaid)?.payer;
+    let payment = context.get(&PAYMENTS, bill).ok_or(Error::BillUnpaid)?;
+    let payer = payment.payer;
     ensure(payer != context.sender, members::Error::NoRight)?;
     require(
         context,
         refund.lines.is_empty(),
         "a bill has no lines; give an amount",
+    )?;
+
+    // The till screen refunds a payment by an award with this reference.
+    let credit = (bill.merchant, format!("credit:{}", payment.transaction));
+    require(
+        context,
+        context.get(&points::ENTRIES, &credit).is_none(),
+        "a till has refunded this bill in points",
     )?;
 
     let before = context.get(&REFUNDED, bill).unwrap_or(0);

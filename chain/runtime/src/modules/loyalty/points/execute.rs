@@ -105,7 +105,7 @@ pub(super) fn serve(
             entries::record(context, merchant, vec![entry])
         }
         (BILLS_MODULE, Request::Redeem { units }) => burn_redeemed(context, merchant, units),
-        (MALL_MODULE | BILLS_MODULE, Request::Award { to, units }) => {
+        (MALL_MODULE, Request::Award { to, units }) => {
             let mut program = program(context, merchant)?;
             let award = Change::Award {
                 customer: Customer::Account(to),

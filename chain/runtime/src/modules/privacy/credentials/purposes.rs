@@ -106,7 +106,7 @@ pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Ou
         .as_mut()
         .filter(|allowance| allowance.budget > 0)
     {
-        context.transfer(
+        context.give_back(
             (&budgets, &id.owner),
             allowance.asset,
             std::mem::take(&mut allowance.budget),

@@ -262,3 +262,59 @@ fn gateway_leaves_only_without_money_and_the_books_show_a_revoked_one() {
         assert_eq!(unreachable(&chain), 1);
     }
 }
+
+#[test]
+fn payers_share_what_a_contract_has_spent() {
+    let mut chain = latest();
+    chain.ok(TEA, deploy_promotion());
+    [TEA, NOODLE]
+        .into_iter()
+        .for_each(|who| chain.ok(who, send(call(1, "fund", &[], 1000), 80_000, "")));
+
+    chain.ok(
+        COUNCIL,
+        Contracts::SetEnabled {
+            contract: 1,
+            is_enabled: false,
+        }
+        .body(),
+    );
+    let funds = |units| Funds {
+        asset: POINT,
+        units,
+    };
+    chain.ok(
+        COUNCIL,
+        Contracts::Release {
+            contract: 1,
+            to: account(BOB),
+            funds: funds(1200),
+        }
+        .body(),
+    );
+
+    let give_back = |to, units| {
+        Contracts::Return {
+            contract: 1,
+            to: account(to),
+            funds: funds(units),
+        }
+        .body()
+    };
+    chain.fails(TEA, give_back(TEA, 401), "above_payments");
+    chain.ok(TEA, give_back(TEA, 400));
+    chain.fails(TEA, give_back(TEA, 1), "above_payments");
+    chain.ok(TEA, give_back(NOODLE, 400));
+}
+
+/// The ledger gives such an action no exemption, because the last release cannot decode it.
+#[test]
+fn later_action_is_unknown_under_an_earlier_protocol() {
+    use wmall_ledger::Runtime;
+
+    let stop = Contracts::Stop { contract: 1 }.body();
+    assert_eq!(
+        [4, 5].map(|protocol| crate::Modules.knows(&stop, protocol)),
+        [false, true]
+    );
+}

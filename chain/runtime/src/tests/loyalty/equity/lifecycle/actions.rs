@@ -207,7 +207,7 @@ pub(super) const KINDS: &[(&str, Build)] = &[
         let bill = world.pick(&world.paid_bills.clone())?;
         by(
             party(&bill.merchant),
-            Bills::Refund {
+            Mall::RefundBill {
                 bill,
                 refund: partial_refund(),
             }

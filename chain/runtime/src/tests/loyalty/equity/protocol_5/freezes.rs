@@ -220,3 +220,47 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
     );
     assert_eq!(chain.has(TEA, POINT), before);
 }
+
+#[test]
+fn new_key_cancels_a_transfer_of_its_frozen_points() {
+    let mut chain = latest();
+    chain.ok(TEA, award(TEA, "own", wallet(TEA), 100));
+    let at_ms = chain.time() + DAY;
+    let later = crate::assets::Act::Schedule {
+        asset: asset(TEA),
+        to: account(BOB),
+        units: 100,
+        at_ms,
+    };
+    let later = chain.by(TEA, later.body());
+    let transaction = later.unsigned.id();
+    chain.run(vec![later]);
+    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
+    chain.recover(TEA);
+
+    assert_eq!(
+        chain.outcome(
+            TEA,
+            NEW_KEY,
+            crate::assets::Act::Cancel { transaction, at_ms }.body()
+        ),
+        "ok"
+    );
+    chain.resume(TEA);
+    assert_eq!([TEA, BOB].map(|who| chain.has(who, asset(TEA))), [100, 0]);
+}
+
+#[test]
+fn dispute_keeps_time_for_a_ruling_after_a_freeze() {
+    let mut chain = latest();
+    chain.ok(NOODLE, order(purchase(&[("mug", 1)])));
+    chain.fulfil(1);
+    chain.ok(NOODLE, step(1, object()));
+    chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
+    chain.pass(20 * DAY);
+    chain.resume(NOODLE);
+    assert_eq!(chain.order(1).order.state, OrderState::Disputed);
+
+    chain.pass(15 * DAY);
+    assert_eq!(chain.order(1).order.state, OrderState::Closed);
+}

@@ -215,7 +215,7 @@ fn bill_is_refunded_in_what_was_paid() {
             in_points,
         };
         let give_back = |refund| {
-            Bills::Refund {
+            Mall::RefundBill {
                 bill: bill.clone(),
                 refund,
             }
@@ -239,4 +239,22 @@ fn bill_is_refunded_in_what_was_paid() {
         chain.ok(TEA, give_back(Refund::default()));
         assert_eq!(chain.has(ALICE, paid_in), before);
     }
+}
+
+#[test]
+fn refund_takes_nothing_from_the_buyer_or_the_stock() {
+    let mut chain = latest();
+    (0..2).for_each(|_| chain.ok(ALICE, order(purchase(&[("mug", 2)]))));
+    chain.fulfil(1);
+    for units in [0, 19_999] {
+        let cheap = Refund {
+            units: Some(units),
+            ..of_lines(&[("mug", 2)])
+        };
+        chain.fails(TEA, refund(1, cheap), "out_of_bounds");
+    }
+
+    chain.ok(ALICE, step(2, Step::Cancel));
+    chain.fails(TEA, refund(2, of_lines(&[("mug", 1)])), "wrong_state");
+    assert_eq!(chain.stock("mug").sold, 2);
 }
