@@ -153,7 +153,8 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_comes_back_from_a_split_snapshot() {
-    take_fetch_and_load(Some(256)).await;
+    // An index has room for few split tables in so small a state, so the parts must hold the largest table.
+    take_fetch_and_load(Some(1400)).await;
 }
 
 async fn take_fetch_and_load(part_bytes: Option<usize>) {

@@ -12,6 +12,11 @@ use crate::chain::sdk::Installed;
 const OPTIONS: &str =
     "--metadata 1 --data 3 --pgs 16 --validators 4 --segment-blocks 20 --merchants 2 --equity";
 
+/// Releases 0.2.0 and 0.3.0 send the same query for a merchant's staff, and 0.2.0 cannot decode the right `rates`. The
+/// real client of 0.3.0 therefore lists only the other staff: see "Where 0.2.0 and 0.3.0 conflict" in docs/compatibility.md.
+const LISTS_RATES_STAFF: &str = "says rates member staff ls TEA";
+const LISTS_OTHER_STAFF: &str = "wmall member staff ls TEA";
+
 struct Release {
     commit: &'static str,
     protocol: u16,
@@ -52,9 +57,16 @@ impl Release {
     fn run_scripts(&self, cluster: &Cluster, wmall: &Path, name: &str) {
         let directory = tempfile::tempdir().unwrap();
         for program in self.programs {
-            let script = release_file(program).join("program.sh");
+            let path = release_file(program).join("program.sh");
+            let mut script = fs::read_to_string(&path).unwrap();
+            if wmall != binary() && name != "before" {
+                script = script.replace(LISTS_RATES_STAFF, LISTS_OTHER_STAFF);
+            }
+
             succeeds(
-                Command::new(script)
+                Command::new("bash")
+                    .args(["-c", &script])
+                    .arg(path)
                     .arg(wmall)
                     .arg(cluster.folder())
                     .arg(name)

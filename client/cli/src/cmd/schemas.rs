@@ -333,7 +333,7 @@ fn of_equity_and_mall(all: &mut Outputs) {
     all.add::<wmall_till::SalesReport>(&["mall sales"]);
     all.add::<Vec<mall::Report>>(&["mall report ls"]);
     all.add::<Vec<mall::Group>>(&["mall report show"]);
-    all.add::<mall::OrderDetails>(&["order show"]);
+    all.add::<super::mall::order::ShownOrder>(&["order show"]);
     all.add::<Vec<mall::Order>>(&["order ls"]);
     all.add::<super::mall::order::Address>(&["order address"]);
     all.add::<Vec<mall::Auction>>(&["ads show", "ads ls"]);

@@ -103,12 +103,21 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     }
 
     let mut moves = Vec::new();
+    let mut owners = std::collections::BTreeMap::new();
     for (number, reference) in &numbers {
         let from = match (&old, reference) {
             (Some(old), _) => old.exact_member(number),
             (None, Some(reference)) => card_of_sale(chain, &key.account(), reference).await?,
             (None, None) => continue,
         };
+
+        // Moving one card to two numbers would merge the cards of both customers.
+        if let Some(other) = owners.insert(from, number).filter(|other| *other != number) {
+            return Err(Failure::usage(format!(
+                "the sales of {other:?} and {number:?} were booked on the same card"
+            ))
+            .hint("check both receipts; nothing was changed"));
+        }
         moves.push((from, new.exact_member(number)));
     }
 
@@ -139,9 +148,9 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     )
     .await?;
     if old.is_none() {
-        let rest = rest.map(|rest| format!(". {rest}; add a sale of each such customer to the file, and run the same command again"));
+        let rest = rest.map(|rest| format!(". {rest}. Keep all lines in one file, add a sale of each further customer, and run the same command again"));
         context.confirm(format!(
-            "moved {} cards; pass {} as --member-secret from now on{}",
+            "the cards of {} sales are under their numbers; pass {} as --member-secret from now on{}",
             moves.len(),
             args.out.display(),
             rest.unwrap_or_default()

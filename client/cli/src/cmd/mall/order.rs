@@ -5,6 +5,7 @@ use wmall_chain_runtime::bills::Refund;
 use wmall_chain_runtime::mall::{
     Act, Fulfilment, Line, Order, OrderDetails, OrderNotice, PAGE_SIZE, Query, Step, Units,
 };
+use wmall_chain_runtime::mall::{LATE_REFUNDS, LateRefunds};
 use wmall_mail::Mailbox;
 
 use super::buy::{PlaceArgs, parse_units, place};
@@ -323,6 +324,42 @@ fn describe(
     )
 }
 
+/// An order with the refunds that followed its closing.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownOrder {
+    #[serde(flatten)]
+    details: OrderDetails,
+    late_refunds: Option<LateRefunds>,
+}
+
+async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
+    let details = chain.order_details(id).await?;
+    let late_refunds = match details.order.payout {
+        Some(_) if chain.protocol().await? >= 5 => {
+            chain
+                .table_entry(&LATE_REFUNDS, &wmall_ledger::Position(id.into()))
+                .await?
+        }
+        _ => None,
+    };
+
+    context.format.print(
+        &ShownOrder {
+            details,
+            late_refunds,
+        },
+        |shown| {
+            let late = shown.late_refunds.as_ref().map(|late| {
+                format!(
+                    "\n\nAfter the closing, the shop has refunded another {} POINT.",
+                    point(late.units)
+                )
+            });
+            describe(&shown.details) + &late.unwrap_or_default()
+        },
+    )
+}
+
 async fn list(
     context: &Context,
     chain: &ChainClient,
@@ -470,6 +507,17 @@ async fn refund_action(
         )
     };
 
+    let has_return = async || {
+        Ok::<_, Failure>(
+            chain
+                .mall_order(order)
+                .await?
+                .lines
+                .iter()
+                .any(|line| line.returning > 0),
+        )
+    };
+
     Ok(match is_all {
         _ if is_part => Act::Refund { order, refund },
         true if !refund.reference.is_empty() || is_closed().await? => Act::Refund { order, refund },
@@ -480,6 +528,12 @@ async fn refund_action(
         false if !refund.reference.is_empty() => {
             return Err(Failure::usage("--reference needs goods, --amount or --all")
                 .hint("a return is refunded only once, so leave the reference out"));
+        }
+        false if chain.protocol().await? >= 5 && !has_return().await? => {
+            return Err(Failure::usage(format!(
+                "the buyer has announced no return for order {order}"
+            ))
+            .hint("name the goods to refund, or give --amount or --all"));
         }
         false => Act::Update {
             order,
@@ -492,9 +546,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
     let (args, step) = match command {
         OrderCommand::Place(args) => return place(context, chain, *args).await,
         OrderCommand::Show { order } => {
-            return context
-                .format
-                .print(&chain.order_details(order).await?, describe);
+            return show(context, chain, order).await;
         }
         OrderCommand::Ls { whose, open, limit } => {
             return list(context, chain, whose, open, limit).await;

@@ -22,10 +22,13 @@ fn assert_recovers(mut chain: Chain, harm: Body, repair: Body) {
 #[test]
 fn no_value_halts_the_chain_or_locks_governance() {
     let mut base = Chain::handed_over();
-    assert_eq!(
-        base.resolve(vec![base.upgrade(4, &SEATS).body()], &SEATS),
-        Stage::Executed
-    );
+    for protocol in 4..=wmall_ledger::NEWEST_PROTOCOL {
+        assert_eq!(
+            base.resolve(vec![base.upgrade(protocol, &SEATS).body()], &SEATS),
+            Stage::Executed
+        );
+        base.pass(1);
+    }
     base.pass(180 * DAY);
     base.ok(TEA, Gov::Stand(base.node(TEA, 20)).body());
     base.ok(
