@@ -112,7 +112,10 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         };
 
         // Moving one card to two numbers would merge the cards of both customers.
-        if let Some(other) = owners.insert(from, number).filter(|other| *other != number) {
+        if let Some(other) = owners
+            .insert(wmall_ledger::encode(&from), number)
+            .filter(|other| *other != number)
+        {
             return Err(Failure::usage(format!(
                 "the sales of {other:?} and {number:?} were booked on the same card"
             ))

@@ -22,13 +22,10 @@ fn assert_recovers(mut chain: Chain, harm: Body, repair: Body) {
 #[test]
 fn no_value_halts_the_chain_or_locks_governance() {
     let mut base = Chain::handed_over();
-    for protocol in 4..=wmall_ledger::NEWEST_PROTOCOL {
-        assert_eq!(
-            base.resolve(vec![base.upgrade(protocol, &SEATS).body()], &SEATS),
-            Stage::Executed
-        );
-        base.pass(1);
-    }
+    assert_eq!(
+        base.resolve(vec![base.upgrade(4, &SEATS).body()], &SEATS),
+        Stage::Executed
+    );
     base.pass(180 * DAY);
     base.ok(TEA, Gov::Stand(base.node(TEA, 20)).body());
     base.ok(
@@ -39,6 +36,15 @@ fn no_value_halts_the_chain_or_locks_governance() {
         .body(),
     );
     base.ok(BOB, give(income_account(), POINT, 1000));
+
+    // Later protocols take no plain transfer as income.
+    for protocol in 5..=wmall_ledger::NEWEST_PROTOCOL {
+        assert_eq!(
+            base.resolve(vec![base.upgrade(protocol, &SEATS).body()], &SEATS),
+            Stage::Executed
+        );
+    }
+
     let all = Modules.parameters();
 
     for ModuleParameter {
