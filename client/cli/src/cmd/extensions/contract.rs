@@ -172,27 +172,27 @@ pub(crate) struct PayoutArgs {
     asset: AssetOf,
 }
 
+async fn funds_of(chain: &ChainClient, asset: &AssetOf, amount: &str) -> Outcome<Funds> {
+    let info = asset.info(chain).await?;
+    Ok(Funds {
+        asset: info.id,
+        units: parse_amount(amount, info.asset.decimals)?,
+    })
+}
+
 impl PayoutArgs {
     async fn resolve(self, chain: &ChainClient) -> Outcome<(u32, AccountId, Funds)> {
-        let info = self.asset.info(chain).await?;
-        let funds = Funds {
-            asset: info.id,
-            units: parse_amount(&self.amount, info.asset.decimals)?,
-        };
+        let funds = funds_of(chain, &self.asset, &self.amount).await?;
         Ok((self.contract, self.to.checked(chain).await?, funds))
     }
 }
 
 impl CallArgs {
     async fn call(self, chain: &ChainClient) -> Outcome<Call> {
-        let mut funds = None;
-        if let Some(amount) = &self.pay {
-            let info = self.asset.info(chain).await?;
-            funds = Some(Funds {
-                asset: info.id,
-                units: parse_amount(amount, info.asset.decimals)?,
-            });
-        }
+        let funds = match &self.pay {
+            Some(amount) => Some(funds_of(chain, &self.asset, amount).await?),
+            None => None,
+        };
         Ok(Call {
             contract: self.contract,
             method: self.method,
