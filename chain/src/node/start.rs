@@ -30,7 +30,7 @@ use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::OpeningState;
 use crate::storage::snapshots::{Inherited, Snapshots};
-use crate::storage::state::Head;
+use crate::storage::stable::Head;
 use crate::storage::state::LedgerState;
 use crate::storage::vote_log::{self, Held, VoteLog};
 

@@ -8,6 +8,7 @@ pub(crate) mod key_records;
 pub(crate) mod ledger;
 pub(crate) mod reader;
 pub(crate) mod snapshots;
+pub(crate) mod stable;
 pub(crate) mod state;
 pub(crate) mod upper_pages;
 pub(crate) mod view;

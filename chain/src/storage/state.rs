@@ -8,7 +8,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bincode::{Decode, Encode};
 use wmall_archive::Leaf;
 use wmall_chain_runtime::mall::PRODUCTS;
 use wmall_chain_runtime::{Sections, launch};
@@ -18,15 +17,15 @@ use wmall_ledger::{
     InEpoch, Key, KeyProof, PageId, PagedState, Pages, State, StateError, WithWrites, Writes,
     decode, encode, page_leaves, update,
 };
-use wmall_rbft::{Certificate, Digest, Epoch, Sequence, Time};
+use wmall_rbft::{Certificate, Digest, Epoch, Sequence};
 
+use super::stable::{Head, PAGES, StablePages, page_key};
 use super::upper_pages::UpperPages;
 use super::view::{Generation, PageSet, StateView};
 use crate::error::RunError;
 
 /// Keys of the state database: trie pages (`PAGES`), the last block applied to them (`HEAD`), the last stable
 /// checkpoint (`STABLE`), and the checkpoints that name the next epoch's validators (`EPOCHS`).
-const PAGES: u8 = b'p';
 const HEAD: &[u8] = b"H";
 /// Key of the head in older releases, which cannot read pages with shortcuts. It is deleted when the head is
 /// written, so those releases find no head and rebuild the state.
@@ -35,15 +34,6 @@ const STABLE: &[u8] = b"c";
 const EPOCHS: u8 = b'e';
 /// Number of previous stable checkpoints that are kept in memory.
 const PREVIOUS_CHECKPOINTS_KEPT: usize = 640;
-
-/// The last block applied to a state.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Head {
-    pub(crate) sequence: Sequence,
-    pub(crate) hash: Digest,
-    pub(crate) time: Time,
-    pub(crate) epoch: Epoch,
-}
 
 /// The pages that changed between the previous checkpoint and one that is not stable yet.
 struct Layer {
@@ -73,10 +63,6 @@ fn unreadable(error: StoreError) -> StateError {
     StateError(error.to_string())
 }
 
-fn page_key(id: &PageId) -> Vec<u8> {
-    [&[PAGES][..], &encode(id)].concat()
-}
-
 fn to_changes(pages: PageSet) -> Changes {
     pages
         .into_iter()
@@ -92,9 +78,6 @@ fn set_head(changes: &mut Changes, head: &Head) {
     changes.insert(HEAD.to_vec(), Some(encode(head)));
     changes.insert(LEGACY_HEAD.to_vec(), None);
 }
-
-/// The pages in the state database, without the in-memory layers: the state of the stable checkpoint.
-pub(super) struct StablePages<'a>(pub(super) &'a dyn Store);
 
 /// A point-in-time copy of the stable state, which can be read while the chain keeps running.
 pub(crate) struct FrozenState {
@@ -117,12 +100,6 @@ impl NewState {
             .collect();
         let pages = update(&StablePages(&*self.0), &writes)?.pages;
         self.0.apply_owned(to_changes(pages)).map_err(unreadable)
-    }
-}
-
-impl Pages for StablePages<'_> {
-    fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
-        self.0.get(&page_key(id)).map_err(unreadable)
     }
 }
 

@@ -14,7 +14,7 @@ use wmall_ledger::{
 };
 use wmall_rbft::Epoch;
 
-use super::state::{Head, StablePages};
+use super::stable::{Head, StablePages};
 use super::upper_pages::UpperPages;
 
 /// Pages of the state trie. `None` is a page that does not exist.

@@ -1,7 +1,7 @@
 //! The accounts that the ledger and the modules keep, as the modules declare them.
 
 use super::prelude::*;
-use crate::framework::positions::first_uncovered;
+use crate::framework::positions::all::first_uncovered;
 use crate::framework::registry::{Modules, Registry};
 use crate::members::ROSTER;
 

@@ -5,6 +5,7 @@ use super::order::OrderState;
 use super::policy::{Policy, ShopRules};
 use super::promotions::{Coupon, Markdown};
 use super::state::{Details, FileHash, Terms};
+pub use super::units::Units;
 use crate::bills::Refund;
 use crate::modules::prelude::*;
 
@@ -109,29 +110,6 @@ impl ReportPrices {
             Detail::Category => self.category,
             Detail::Product => self.product,
         }
-    }
-}
-
-/// Units of one variant. A list may repeat a SKU.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "MallUnits")]
-pub struct Units {
-    /// The variant.
-    pub sku: String,
-    /// How many.
-    pub quantity: u32,
-}
-
-impl std::str::FromStr for Units {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, &'static str> {
-        let rule = "write a SKU and a whole number, such as MUG=2";
-        let (sku, quantity) = text.rsplit_once(['=', '＝']).ok_or(rule)?;
-        Ok(Self {
-            sku: sku.trim().into(),
-            quantity: quantity.trim().parse().map_err(|_| rule)?,
-        })
     }
 }
 

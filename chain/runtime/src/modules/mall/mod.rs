@@ -22,6 +22,7 @@ mod promotions;
 mod providers;
 mod prune;
 mod query;
+mod refund_tables;
 mod refunds;
 mod reports;
 mod rules;
@@ -30,6 +31,7 @@ mod state;
 mod steps;
 mod storefront;
 mod trust;
+mod units;
 mod words;
 
 use self::action::Due;
@@ -53,7 +55,7 @@ pub use self::policy::{
 pub use self::promotions::{Coupon, Discount, IssuedCoupon, Markdown, Pricing, SalePrice};
 pub use self::providers::{DataProvider, ProviderReport, ReportRow};
 pub use self::query::{OrderDetails, Query, WholeOrder};
-pub use self::refunds::{COUPON_MINIMUMS, LATE_REFUNDS, LateRefunds};
+pub use self::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS, LateRefunds};
 pub use self::reports::{Group, Report};
 pub use self::rules::{
     DEFAULT_RETURN_DAYS, MAX_BATCH, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE,

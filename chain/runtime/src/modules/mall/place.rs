@@ -14,7 +14,7 @@ use super::order::{
 use super::parameters::{ACCEPT, FEE};
 use super::policy::{Policy, ShopRules};
 use super::promotions::{self, Pricing};
-use super::refunds::COUPON_MINIMUMS;
+use super::refund_tables::COUPON_MINIMUMS;
 use super::rules::MAX_LINES;
 use super::state::listed;
 use super::{shops, trust};

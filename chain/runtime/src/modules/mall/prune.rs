@@ -6,7 +6,7 @@ use super::order::{
     HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale, of_shop,
 };
 use super::parameters::RETENTION;
-use super::refunds::{COUPON_MINIMUMS, LATE_REFUNDS};
+use super::refund_tables::{COUPON_MINIMUMS, LATE_REFUNDS};
 use super::trust;
 use crate::members;
 use crate::modules::prelude::*;

@@ -10,7 +10,7 @@ use super::state::{
     DISMISSED, GRANTS, IDLE_STAFF, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member,
     ROSTER, Right, Role, SPONSORED, STAFF, Staff, Status,
 };
-use crate::framework::positions::first_debt;
+use crate::framework::positions::all::first_debt;
 use crate::modules::prelude::*;
 
 pub(crate) fn member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {

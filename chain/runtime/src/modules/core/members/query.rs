@@ -5,7 +5,8 @@ use wmall_ledger::{FREEZES, Freeze, PERMITS, RESTRICTED, RETIRED_KEYS, SUSPENDED
 use super::state::{
     DISMISSED, GRANTS, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role, STAFF, Staff, Status,
 };
-use crate::framework::positions::{OpenPositions, of_account};
+use crate::framework::positions::OpenPositions;
+use crate::framework::positions::all::of_account;
 use crate::modules::prelude::*;
 use crate::wmall::HANDED_OVER;
 

@@ -1,0 +1,50 @@
+//! Collects the positions of all modules.
+
+use super::{Listing, OpenPositions, Owners};
+use crate::framework::erased::AnyModule;
+use crate::framework::prelude::*;
+use crate::framework::registry::{Modules, Registry};
+
+/// Returns all that an account holds and owes in the modules.
+pub(crate) fn of_account(state: Reader<'_>, owner: AccountId, now_ms: u64) -> Read<OpenPositions> {
+    let mut listing = Listing::new(state, Owners::One(owner), now_ms)?;
+    for module in Modules::ALL {
+        (module.list_positions)(&mut listing)?;
+        if let Some(debt) = (module.debt)(&state, &owner, now_ms)? {
+            listing.add_unaudited(owner, debt);
+        }
+    }
+
+    Ok(OpenPositions {
+        is_frozen: listing.frozen.contains(&owner),
+        ..listing.found
+    })
+}
+
+/// Returns the first debt that keeps an account from leaving.
+pub(crate) fn first_debt(
+    context: &Context<'_, '_>,
+    account: &AccountId,
+) -> Read<Option<OpenPosition>> {
+    let debt = |module: &AnyModule| (module.debt_in_block)(context, account).transpose();
+    Modules::ALL.iter().find_map(debt).transpose()
+}
+
+/// Returns the first account that has less than all positions in it, with the asset.
+pub(crate) fn first_uncovered(
+    state: Reader<'_>,
+    members: &[AccountId],
+) -> Read<Option<(AccountId, AssetId)>> {
+    // At this time, nothing has accrued beyond what the state records.
+    let mut listing = Listing::new(state, Owners::All(members), 0)?;
+    for module in Modules::ALL {
+        (module.list_positions)(&mut listing)?;
+    }
+
+    for ((account, asset), total) in listing.totals {
+        if balance(state, &account, asset)? < total {
+            return Ok(Some((account, asset)));
+        }
+    }
+    Ok(None)
+}
