@@ -462,8 +462,7 @@ impl Cluster {
         change(observer.get_or_insert_with(|| Observer::start(Path::new(&self.config()))));
     }
 
-    /// Ends the observer with its last checks, and returns the number of responses that it has verified. A test calls
-    /// this before it rewrites history on purpose.
+    /// Ends the observer with its last checks, and returns the number of responses that it has verified.
     pub fn finish_observing(&self) -> usize {
         let observer = self.observer.lock().unwrap().take();
         let findings = observer.map(Observer::finish).unwrap_or_default();

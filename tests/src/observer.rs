@@ -42,6 +42,8 @@ const UNAVAILABLE: [&str; 6] = [
 enum Request {
     Node(Address),
     Transaction(Hex),
+    /// The sender is dropped once the setting applies.
+    ForksAllowed(bool, mpsc::Sender<()>),
 }
 
 /// The handle of an observer's thread.
@@ -58,6 +60,7 @@ pub struct Findings {
     transactions: BTreeSet<Hex>,
     /// The hash of each final block, by chain id and height.
     hashes: BTreeMap<(Hex, u64), Hex>,
+    are_forks_allowed: bool,
     /// The number of responses whose proofs were verified.
     pub verified: usize,
     /// The wrong responses.
@@ -67,6 +70,7 @@ pub struct Findings {
 /// A node that responds, with a client that uses no other node.
 struct Node {
     client: ChainClient,
+    config: ChainConfig,
     status: StatusView,
 }
 
@@ -85,6 +89,9 @@ impl Observer {
                 match received.recv_timeout(INTERVAL) {
                     Ok(Request::Node(address)) => findings.followers.push(address),
                     Ok(Request::Transaction(id)) => _ = findings.transactions.insert(id),
+                    Ok(Request::ForksAllowed(allowed, _applied)) => {
+                        findings.are_forks_allowed = allowed
+                    }
                     Err(RecvTimeoutError::Timeout) => runtime.block_on(findings.verify_proofs()),
                     Err(RecvTimeoutError::Disconnected) => return findings,
                 }
@@ -103,6 +110,15 @@ impl Observer {
         self.requests.send(Request::Transaction(id)).unwrap();
     }
 
+    /// While forks are allowed, blocks are verified, but neither remembered nor compared with other blocks.
+    pub fn allow_forks(&self, allowed: bool) {
+        let (applied, waiting) = mpsc::channel();
+        self.requests
+            .send(Request::ForksAllowed(allowed, applied))
+            .unwrap();
+        let _ = waiting.recv();
+    }
+
     /// Stops watching, and runs the checks that would disturb a running test.
     pub fn finish(self) -> Findings {
         drop(self.requests);
@@ -111,8 +127,8 @@ impl Observer {
         // The test may have an async runtime on this thread.
         let check = move || {
             runtime().block_on(async {
-                findings.verify_proofs().await;
                 findings.await_pending().await;
+                findings.verify_proofs().await;
                 findings.audit().await;
             });
             findings
@@ -157,14 +173,23 @@ impl Findings {
                 continue;
             };
             let status = answer(async { client.statuses().await.remove(0).1 }).await;
-            nodes.extend(status.ok().flatten().map(|status| Node { client, status }));
+            nodes.extend(status.ok().flatten().map(|status| Node {
+                client,
+                config: alone,
+                status,
+            }));
         }
         nodes
     }
 
     /// Verifies each node's last final block and its state, and compares the block with what all nodes have proven.
     async fn verify_proofs(&mut self) {
-        for Node { client, status } in self.nodes().await {
+        for Node {
+            client,
+            config,
+            status,
+        } in self.nodes().await
+        {
             let name = &status.name;
             let height = status.final_height;
             if height == 0 {
@@ -174,7 +199,9 @@ impl Findings {
             match answer(client.export(height)).await {
                 Ok(Some((proven, _))) => {
                     let hash = proven.block.header.hash().into();
-                    if *self.hashes.entry((status.chain, height)).or_insert(hash) != hash {
+                    if !self.are_forks_allowed
+                        && *self.hashes.entry((status.chain, height)).or_insert(hash) != hash
+                    {
                         self.violations
                             .insert(format!("{name} proves another block {height}"));
                     }
@@ -188,7 +215,10 @@ impl Findings {
                 }
             }
 
-            if let Err(why) = answer(client.holdings(&wmall_ledger::council())).await {
+            // The first client would reject an earlier epoch, to which the test may just have restored the node.
+            if let Ok(client) = ChainClient::new(&config, CALL_LIMIT)
+                && let Err(why) = answer(client.holdings(&wmall_ledger::council())).await
+            {
                 self.violations
                     .insert(format!("the state of {name}: {why}"));
             }
@@ -201,7 +231,7 @@ impl Findings {
         while !self.transactions.is_empty() {
             let nodes = self.nodes().await;
             let mut pending = Vec::new();
-            for Node { client, status } in &nodes {
+            for Node { client, status, .. } in &nodes {
                 let Ok(rpc) = client.any().await else {
                     continue;
                 };
@@ -235,7 +265,7 @@ impl Findings {
     /// Has each node check the modules' invariants, and reads the chain with the last release.
     async fn audit(&mut self) {
         let nodes = self.nodes().await;
-        for Node { client, status } in &nodes {
+        for Node { client, status, .. } in &nodes {
             if let Ok(Some(Some(broken))) = answer(client.broken_invariant()).await {
                 self.violations
                     .insert(format!("the audit of {}: {broken}", status.name));

@@ -398,6 +398,8 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
             "DELETE /offsite/{long}/checkpoints/.wmall/bucket.json"
         ))
         .is(204);
+    // The restored chain lacks the last payments, and uses their heights again.
+    lost.observe(|observer| observer.allow_forks(true));
     lost.nodes()
         .iter()
         .for_each(|node| lost.devnet("kill", node, &[]));

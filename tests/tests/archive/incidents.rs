@@ -492,6 +492,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
             .contains("node")
     );
     net.wait_all(|v| v["first_block"].as_u64() <= Some(1));
+    net.cluster.observe(|observer| observer.allow_forks(true));
     net.each("stop", &net.members);
     net.roll_back(&VALIDATORS);
     assert!(
@@ -512,6 +513,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     VALIDATORS
         .iter()
         .for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
+    net.cluster.observe(|observer| observer.allow_forks(false));
     net.wait_adopted();
     net.resume();
     net.grow_past(net.top());
