@@ -38,7 +38,10 @@ pub use error::RunError;
 #[cfg(feature = "testing")]
 pub use fault_point::abort_at;
 #[cfg(feature = "testing")]
-pub use network::{attack::attack, lying::begin_lying};
+pub use network::{
+    attack::{attack, occupy_follower_slots},
+    lying::begin_lying,
+};
 pub use node::check::check;
 pub use node::init::{InitError, InitOptions, init};
 pub use node::resume::resume;

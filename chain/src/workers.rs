@@ -122,8 +122,8 @@ pub(crate) struct Workers {
     pub(crate) followers: WorkerPool,
     /// Serves clients' RPC calls. It has twice as many threads, because many calls wait for the disk.
     pub(crate) users: WorkerPool,
-    /// Runs contracts for queries and simulations, on half of the processors at most.
-    pub(crate) contracts: WorkerPool,
+    /// Runs the queries and simulations that execute a contract or search whole tables, on half of the processors at most.
+    pub(crate) slow_queries: WorkerPool,
 }
 
 impl Default for Workers {
@@ -139,7 +139,7 @@ impl Default for Workers {
             reads,
             followers,
             users: WorkerPool::new("users", 2 * threads),
-            contracts: WorkerPool::new("contracts", threads / 2),
+            slow_queries: WorkerPool::new("queries", threads / 2),
         }
     }
 }

@@ -22,6 +22,7 @@ mod protocol;
 mod recovery;
 mod retail;
 pub(crate) mod sdk;
+mod successor;
 pub(crate) mod till;
 
 use std::collections::BTreeSet;

@@ -9,6 +9,7 @@ mod activity;
 mod amount;
 mod decoded;
 mod genesis_files;
+mod inherited;
 mod member_secret;
 mod openrpc;
 mod rpc;
@@ -18,6 +19,7 @@ pub use activity::{ActivityEntry, ActivityFilter, ActivityView, ChangeView, Dire
 pub use amount::{parse_amount, show_amount};
 pub use decoded::{DecodedEvent, DecodedReceipt, DecodedTransaction, DecodedView};
 pub use genesis_files::GenesisFiles;
+pub use inherited::{InheritedBalanceView, InheritedBalancesView};
 pub use member_secret::{MemberSecret, normalise_id};
 pub use openrpc::openrpc;
 pub use rpc::ChainApiClient;
@@ -39,3 +41,6 @@ pub use wmall_chain_base::{
 // Internal and unstable.
 #[doc(hidden)]
 pub use wmall_chain_base::{SESSION_HEADER, verify_session};
+// Internal and unstable.
+#[doc(hidden)]
+pub use rpc::is_unknown_query;

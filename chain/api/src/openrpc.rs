@@ -11,6 +11,7 @@ use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
 
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
+use crate::inherited::InheritedBalancesView;
 use crate::views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView,
     PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, Subject, Submitted,
@@ -137,6 +138,10 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     all.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
     let summary = "Returns an account's encoded holding of one asset, or of all, as inherited from the predecessor chain.";
     all.method::<Vec<Bytes>>("inheritedHoldings", &[id, &asset], &[OutOfBounds], summary);
+    let summary = "Returns a page of all inherited balances. Pass the result's `next` as `from` for the next page.";
+    all.method::<InheritedBalancesView>("inheritedBalances", &[&from], &[], summary);
+    let summary = "Returns the encoded checkpoint of the predecessor chain from which this chain starts, or null.";
+    all.method::<Option<Bytes>>("inheritedCheckpoint", &[], &[], summary);
     let key = all.parameter::<Hex>("key", id.1.clone());
     let summary = "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
     all.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);

@@ -9,6 +9,7 @@ use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
 
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
+use crate::inherited::InheritedBalancesView;
 use crate::views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, HoldersView, LookupView,
     ModuleParameterView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage,
@@ -116,6 +117,19 @@ pub trait ChainApi {
     #[method(name = "inheritedHoldings")]
     async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
         Err(unsupported((id, asset)))
+    }
+
+    /// Returns a page of the balances that all accounts have inherited, from the state key `from` on. It needs an
+    /// auditor's token, and has no proof.
+    #[method(name = "inheritedBalances")]
+    async fn inherited_balances(&self, from: Option<Hex>) -> RpcResult<InheritedBalancesView> {
+        Err(unsupported(from))
+    }
+
+    /// Returns the encoded checkpoint of the predecessor from which this chain starts. The genesis has its digest.
+    #[method(name = "inheritedCheckpoint")]
+    async fn inherited_checkpoint(&self) -> RpcResult<Option<Bytes>> {
+        Err(unsupported(()))
     }
 
     /// Returns a proof of an account's balance of `asset`, or of its keys and nonces if `asset` is omitted.
@@ -234,4 +248,13 @@ pub trait ChainApi {
         of: Subject,
         from: PlaceView,
     ) -> jsonrpsee::core::SubscriptionResult;
+}
+
+/// Whether `chain_query` has failed because the validator cannot parse the query.
+///
+/// Internal and unstable.
+#[doc(hidden)]
+pub fn is_unknown_query(error: &jsonrpsee::core::ClientError) -> bool {
+    let code = wmall_chain_base::ApiCode::OutOfBounds as i32;
+    matches!(error, jsonrpsee::core::ClientError::Call(response) if response.code() == code)
 }

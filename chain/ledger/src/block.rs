@@ -136,7 +136,10 @@ pub enum Skipped {
     #[error("the transaction has expired, or expires more than a day after the block time")]
     Expired,
     /// The signers are not authorized for the sender's or the fee payer's account.
-    #[error("the signers are not authorized for the sender's or the fee payer's account")]
+    #[error(
+        "the signers are not authorized for the sender's or the fee payer's account; a key may have been replaced, \
+         or may not apply yet (`wmall chain recovery show ACCOUNT`)"
+    )]
     NotAllowed,
     /// The minimum fee exceeds the transaction's `max_fee` or the payer's balance.
     #[error("the fee of {fee} units exceeds the transaction's limit or the payer's balance")]

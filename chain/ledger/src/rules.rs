@@ -148,8 +148,12 @@ rules! {
     SettleBeforeLeaving,
     /// A shop chooses how returns affect a coupon, and which referrers it pays.
     ShopRules,
+    /// A shop can refund goods or an amount, also after the order has closed.
+    PartialRefunds,
     /// The ledger records who has paid a contract, and tells its owner.
     ContractPayments,
     /// A vote keeps the parameters with which it was opened.
     FixedVoteRules,
+    /// A card moves at most once for each member secret, so that two member numbers cannot claim it.
+    OneMovePerSecret,
 }

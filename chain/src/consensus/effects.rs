@@ -18,6 +18,7 @@ use super::{BUSY_BACKOFF, Engine, EngineParts};
 use crate::error::RunError;
 use crate::network::Outgoing;
 use crate::status::ConsensusReport;
+use crate::storage::view::NextRules;
 use crate::sync::Distance;
 
 /// Validity period of this validator's system transactions, in milliseconds.

@@ -260,7 +260,10 @@ impl Worker {
             return Ok(());
         }
         let Some(frozen) = ledger.state().freeze()? else {
-            done(Err("the chain has no certified checkpoint yet".into()));
+            done(Err(
+                "the chain has no certified checkpoint yet, or this validator is catching up"
+                    .into(),
+            ));
             return Ok(());
         };
         let height = frozen.checkpoint.checkpoint.sequence;

@@ -13,6 +13,7 @@ use super::reservations::claims;
 use super::tracker::Dropped;
 use crate::index::ReceiptPosition;
 use crate::signatures::check_each;
+use crate::storage::view::NextRules;
 
 /// Free disk space in bytes below which transactions are rejected. It covers the next segment of each log, so
 /// that the validator can keep voting and storing blocks for a while.

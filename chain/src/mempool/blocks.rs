@@ -9,6 +9,7 @@ use wmall_rbft::{PublicKey, Sequence, Time};
 
 use super::Mempool;
 use crate::storage::ledger::Lane;
+use crate::storage::view::NextRules;
 
 /// Time after which a relayed transaction is relayed again, if it is still pending.
 const RELAY_RETRY: Duration = Duration::from_secs(5);

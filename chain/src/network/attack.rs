@@ -98,6 +98,40 @@ fn stale_batch(Introduction { chain, key, .. }: &Introduction, nonce: u64) -> Ve
     Message::encode_batch(&Batch::sign(chain, key.public(), payload, &key.signer()))
 }
 
+/// Keeps `count` followers with new keys connected to each of `victims`, until the future is dropped.
+pub async fn occupy_follower_slots(
+    genesis: &Genesis,
+    victims: &[SocketAddr],
+    count: usize,
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let mut followers = JoinSet::new();
+    for victim in victims {
+        let socket = Socket::bind((victim.ip(), 0).into())?;
+        for _ in 0..count {
+            let own = Introduction {
+                chain: genesis.id(),
+                key: KeyFile::generate()?,
+                process: [9; 16],
+            };
+            followers.spawn_boxed(stay_connected(socket.clone(), own, *victim));
+        }
+    }
+
+    while followers.join_next().await.is_some() {}
+    Ok(())
+}
+
+async fn stay_connected(socket: Socket, own: Introduction, victim: SocketAddr) {
+    while let Ok(connecting) = socket.connect(victim) {
+        if let Ok(connection) = connecting.await
+            && own.dial(&connection).await.is_ok()
+        {
+            connection.closed().await;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 async fn attack_one(
     socket: Socket,
     own: Introduction,

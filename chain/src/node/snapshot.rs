@@ -44,7 +44,11 @@ fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
         .parts
         .ledger
         .clone();
-    let none = || RunError::Snapshot("the chain has no certified checkpoint yet".into());
+    let none = || {
+        RunError::Snapshot(
+            "the chain has no certified checkpoint yet, or this validator was catching up".into(),
+        )
+    };
     let frozen = ledger.state().freeze()?.ok_or_else(none)?;
     let height = frozen.checkpoint.checkpoint.sequence;
     if ledger.snapshots.at(height).is_none() {

@@ -50,7 +50,10 @@ pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String
         )
     })?;
     let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else {
-        return Err(error(ApiCode::Unavailable, "no block is final yet"));
+        return Err(error(
+            ApiCode::Unavailable,
+            "no block is final yet, or this validator is catching up",
+        ));
     };
     let check = move || {
         let _turn = turn;

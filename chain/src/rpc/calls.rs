@@ -9,10 +9,10 @@ use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::{Value, json};
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BacklogView, BlockView, Bytes,
-    ChainApiServer, DecodedView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView,
-    LookupView, ModuleParameterView, ParametersView, PlaceView, PreviewView, ProofView, ReportView,
-    SeatView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionState,
-    TransactionView, ValidatorsView,
+    ChainApiServer, DecodedView, EstimateView, Feed, Hex, HistoryView, HoldersView,
+    InheritedBalancesView, LinkView, LookupView, ModuleParameterView, ParametersView, PlaceView,
+    PreviewView, ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject,
+    Submitted, TransactionState, TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::{Modules, QueryError, mall};
 use wmall_ledger::{
@@ -27,6 +27,7 @@ use super::{Api, MAX_PER_CALL, MAX_PROVEN_HOLDINGS, PAGE_ENTRIES, books, error, 
 use crate::index::ReceiptPosition;
 use crate::mempool::Source;
 use crate::storage::state::LedgerState;
+use crate::storage::view::NextRules;
 
 /// A waiting search holds a turn that other queries need.
 const SEARCH_WAIT: Duration = Duration::from_secs(1);
@@ -325,6 +326,21 @@ impl ChainApiServer for Api {
         Ok(holdings.into_iter().map(Bytes).collect())
     }
 
+    async fn inherited_balances(&self, from: Option<Hex>) -> RpcResult<InheritedBalancesView> {
+        let Some(inherited) = self.node.inherited.clone() else {
+            return Ok(InheritedBalancesView::default());
+        };
+
+        let from = from.map_or([0; 32], |key| key.0);
+        self.run_query(true, move |_| inherited.balances(from).map_err(unreadable))
+            .await
+    }
+
+    async fn inherited_checkpoint(&self) -> RpcResult<Option<Bytes>> {
+        let inherited = self.node.inherited.as_ref();
+        Ok(inherited.map(|state| Bytes(encode(state.checkpoint()))))
+    }
+
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
         let id = AccountId(id.0);
         let key = asset.map_or_else(
@@ -367,7 +383,9 @@ impl ChainApiServer for Api {
             };
             return self.run_blocking(find).await;
         }
-        self.run_query(module == "contracts", move |this| {
+
+        let is_slow = module == "contracts" || query.get("positions").is_some();
+        self.run_query(is_slow, move |this| {
             wmall_chain_runtime::query(&module, query, &this.node.ledger.view()).map_err(|why| {
                 match why {
                     QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),

@@ -49,6 +49,7 @@ use crate::storage::ledger::Ledger;
 use crate::storage::reader::BlockReader;
 use crate::storage::snapshots::OpeningState;
 use crate::storage::state::LedgerState;
+use crate::storage::view::NextRules;
 use crate::sync::SyncStatus;
 use crate::workers::{Share, Workers};
 
@@ -420,15 +421,15 @@ impl Api {
         self.run_query(false, work).await
     }
 
-    /// Like [`Self::run_blocking`]. Work that runs a contract has threads of its own, so that it delays no other call.
+    /// Like [`Self::run_blocking`]. Work that `is_slow` has threads of its own, so that it delays no other call.
     async fn run_query<T: Send + 'static>(
         &self,
-        runs_contract: bool,
+        is_slow: bool,
         work: impl FnOnce(Self) -> RpcResult<T> + Send + 'static,
     ) -> RpcResult<T> {
         let workers = &self.node.workers;
-        let pool = if runs_contract {
-            &workers.contracts
+        let pool = if is_slow {
+            &workers.slow_queries
         } else {
             &workers.users
         };
@@ -445,6 +446,11 @@ impl Api {
     ) -> RpcResult<ProofView> {
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.state();
+        if state.is_past_stable() {
+            let why = "this validator is catching up; use another validator";
+            return Err(error(ApiCode::Unavailable, why));
+        }
+
         let stable = state
             .stable()
             .ok_or_else(|| error(ApiCode::NotFound, "no checkpoint is stable yet"))?;

@@ -6,22 +6,20 @@ use jsonrpsee::core::{RpcResult, SubscriptionResult, async_trait};
 use jsonrpsee::types::ErrorObjectOwned;
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::Value;
-use wmall_chain_api::verify_session;
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer,
-    DecodedView, EntryView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView,
-    LookupView, ModuleParameterView, ParametersView, PlaceView, PreviewView, ProofView, ReportView,
-    SimulationView, Stage, StatusView, Subject, Submitted, TokenRole, TransactionView,
-    ValidatorsView,
+    DecodedView, EntryView, EstimateView, Feed, Hex, HistoryView, HoldersView,
+    InheritedBalancesView, LinkView, LookupView, ModuleParameterView, ParametersView, PlaceView,
+    PreviewView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted,
+    TokenRole, TransactionView, ValidatorsView, verify_session,
 };
 use wmall_chain_runtime::credentials;
 use wmall_chain_runtime::members::{MEMBERS, Offices, offices};
 use wmall_chain_runtime::wmall::HANDED_OVER;
 use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
-use wmall_ledger::Account;
 use wmall_ledger::{
-    AccountId, AssetId, LedgerEvent, Reader, Receipt, Transaction, TransactionId, council, decode,
-    encode,
+    Account, AccountId, AssetId, LedgerEvent, Reader, Receipt, Transaction, TransactionId, council,
+    decode, encode,
 };
 use wmall_rbft::Sequence;
 
@@ -337,6 +335,14 @@ impl ChainApiServer for Restricted {
     async fn inherited_holdings(&self, id: Hex, asset: Option<u32>) -> RpcResult<Vec<Bytes>> {
         self.check_account(id)?;
         self.api.inherited_holdings(id, asset).await
+    }
+
+    async fn inherited_balances(&self, _: Option<Hex>) -> RpcResult<InheritedBalancesView> {
+        Err(denied())
+    }
+
+    async fn inherited_checkpoint(&self) -> RpcResult<Option<Bytes>> {
+        self.api.inherited_checkpoint().await
     }
 
     async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {

@@ -13,6 +13,7 @@ use wmall_proto::Release;
 use super::Api;
 use crate::mempool;
 use crate::storage::snapshots;
+use crate::storage::view::NextRules;
 
 impl Api {
     /// Returns the validator's status, on which RPC, metrics and readiness are all based.

@@ -14,14 +14,14 @@ use wmall_chain_runtime::{Sections, launch};
 use wmall_kv::{Changes, Freeze, Store, StoreError};
 use wmall_ledger::{
     AccountId, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Genesis, Header, Holding,
-    InEpoch, Key, KeyProof, PageId, PagedState, Pages, State, StateError, WithWrites, Writes,
-    decode, encode, page_leaves, update,
+    Key, KeyProof, PageId, PagedState, Pages, State, StateError, WithWrites, Writes, decode,
+    encode, page_leaves, update,
 };
 use wmall_rbft::{Certificate, Digest, Epoch, Sequence};
 
 use super::stable::{Head, PAGES, StablePages, page_key};
 use super::upper_pages::UpperPages;
-use super::view::{Generation, PageSet, StateView};
+use super::view::{Generation, NextRules, PageSet, StateView};
 use crate::error::RunError;
 
 /// Keys of the state database: trie pages (`PAGES`), the last block applied to them (`HEAD`), the last stable
@@ -52,6 +52,8 @@ pub(crate) struct LedgerState {
     /// Writes since the newest checkpoint.
     recent: Arc<Writes>,
     head: Head,
+    /// The last block in the database. After [`Self::settle`], it is ahead of the stable checkpoint.
+    stored: Sequence,
     stable: Option<CertifiedCheckpoint>,
     /// Previous stable checkpoints, for peers that learn of a checkpoint and request it shortly afterwards.
     former: VecDeque<Checkpoint>,
@@ -127,6 +129,15 @@ impl State for LedgerState {
     }
 }
 
+impl NextRules for LedgerState {
+    fn next_epoch(&self) -> Option<Epoch> {
+        let newest = self.layers.back().map(|layer| &layer.checkpoint);
+        let newest = newest.or(self.stable.as_ref().map(|stable| &stable.checkpoint));
+        let (end, _) = newest?.next.as_ref()?;
+        (*end == self.head.sequence).then(|| Epoch(self.head.epoch.0 + 1))
+    }
+}
+
 impl LedgerState {
     /// Opens the state database. An empty one is initialised by calling `inherit`, which adds a predecessor
     /// chain's state, and then applying the genesis.
@@ -175,6 +186,7 @@ impl LedgerState {
             generation: Arc::default(),
             layers,
             recent: Arc::default(),
+            stored: head.sequence,
             head,
             stable,
             former,
@@ -192,6 +204,15 @@ impl LedgerState {
         self.stable.as_ref()
     }
 
+    /// Whether the database has moved past the stable checkpoint while catching up. Until the next certificate, it
+    /// can neither prove nor copy that checkpoint's state.
+    pub(crate) fn is_past_stable(&self) -> bool {
+        let stable = self
+            .stable()
+            .map_or(0, |stable| stable.checkpoint.sequence.0);
+        self.stored.0 > stable
+    }
+
     /// Whether the state is exactly at a certified checkpoint, with no later block applied.
     pub(crate) fn is_certified(&self) -> bool {
         self.stable
@@ -206,26 +227,6 @@ impl LedgerState {
                 .stable()
                 .is_some_and(CertifiedCheckpoint::is_last_of_its_epoch);
         Epoch(self.head.epoch.0 + u64::from(has_ended))
-    }
-
-    /// Calls `read` with the state as the next block will see it. After the last block of an epoch, that is
-    /// with the next epoch's fees and validators.
-    pub(crate) fn with_next_rules<T>(
-        &self,
-        read: impl FnOnce(&dyn State) -> Result<T, StateError>,
-    ) -> Result<T, StateError> {
-        match self.next_epoch() {
-            Some(epoch) => read(&InEpoch::new(self, epoch)?),
-            None => read(self),
-        }
-    }
-
-    /// Returns the next epoch, if the last block has ended the current one.
-    fn next_epoch(&self) -> Option<Epoch> {
-        let newest = self.layers.back().map(|layer| &layer.checkpoint);
-        let newest = newest.or(self.stable.as_ref().map(|stable| &stable.checkpoint));
-        let (end, _) = newest?.next.as_ref()?;
-        (*end == self.head.sequence).then(|| Epoch(self.head.epoch.0 + 1))
     }
 
     /// Returns a view of this state, which later blocks do not change.
@@ -263,10 +264,10 @@ impl LedgerState {
             .collect()
     }
 
-    /// Returns a point-in-time copy of the stable checkpoint's state, or `None` before the first stable
-    /// checkpoint.
+    /// Returns a point-in-time copy of the stable checkpoint's state, or `None` if there is no such checkpoint
+    /// or the database [is past it](Self::is_past_stable).
     pub(crate) fn freeze(&self) -> Result<Option<FrozenState>, StateError> {
-        let Some(checkpoint) = self.stable.clone() else {
+        let Some(checkpoint) = self.stable.clone().filter(|_| !self.is_past_stable()) else {
             return Ok(None);
         };
         let epoch = checkpoint.checkpoint.epoch;
@@ -324,7 +325,9 @@ impl LedgerState {
         self.store.swap_in().map_err(unreadable)?;
         self.upper = Arc::default();
         self.changed_products = Mutex::default();
-        (self.head, self.stable) = (head, Some(certified.clone()));
+        self.stored = head.sequence;
+        self.head = head;
+        self.stable = Some(certified.clone());
         (self.recent, self.layers, self.former) = Default::default();
         Ok(())
     }
@@ -477,6 +480,7 @@ impl LedgerState {
             self.upper.note(&pages);
             changes.append(&mut to_changes(Arc::unwrap_or_clone(pages)));
             set_head(&mut changes, &head);
+            self.stored = head.sequence;
         }
 
         changes

@@ -71,16 +71,27 @@ pub(crate) struct StateView {
     pub(super) generation: Arc<Generation>,
 }
 
-impl StateView {
-    /// Calls `read` with the state as the next block will see it.
-    pub(crate) fn with_next_rules<T>(
+/// A state after a block, from which the next block's rules follow.
+pub(crate) trait NextRules: State + Sized {
+    /// Returns the next epoch, if the last block has ended the current one.
+    fn next_epoch(&self) -> Option<Epoch>;
+
+    /// Calls `read` with the state as the next block will see it. After the last block of an epoch, that is
+    /// with the next epoch's fees and validators.
+    fn with_next_rules<T>(
         &self,
         read: impl FnOnce(&dyn State) -> Result<T, StateError>,
     ) -> Result<T, StateError> {
-        match self.next_epoch {
+        match self.next_epoch() {
             Some(epoch) => read(&InEpoch::new(self, epoch)?),
             None => read(self),
         }
+    }
+}
+
+impl NextRules for StateView {
+    fn next_epoch(&self) -> Option<Epoch> {
+        self.next_epoch
     }
 }
 

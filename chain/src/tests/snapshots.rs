@@ -315,3 +315,40 @@ async fn view_keeps_its_state_while_blocks_become_final() {
     drop((views, ledger));
     chain.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn state_past_its_stable_checkpoint_is_neither_proven_nor_copied() {
+    let mut chain = Chain::new(4);
+    (1..4).for_each(|i| chain.start(i));
+    let ledger = chain.start_open(0).await.ledger.clone();
+    chain.put(0, 0..1).await;
+    for i in 1..4 {
+        chain.stop(i).await;
+    }
+    let client = chain.client(0).await;
+    let user = chain.user.account().into();
+    assert!(client.account_proof(user).await.is_ok());
+
+    // A validator that catches up writes checkpoints to its database without their certificates.
+    for _ in 0..2 {
+        let mut state = ledger.state_mut();
+        let head = state.head().clone();
+        let block = wmall_ledger::Block {
+            sequence: head.sequence.next(),
+            epoch: head.epoch,
+            time: head.time.plus(1),
+            parent: head.hash,
+            proposal: head.hash,
+            transactions: Vec::new(),
+        };
+        let done = wmall_ledger::execute(&wmall_chain_runtime::Modules, &*state, &block).unwrap();
+        state.add(&done.header, done.writes, true).unwrap();
+        state.settle().unwrap();
+    }
+
+    let rejected = client.account_proof(user).await.unwrap_err();
+    assert!(rejected.to_string().contains("catching up"), "{rejected}");
+    assert!(ledger.state().freeze().unwrap().is_none());
+    drop(ledger);
+    chain.stop(0).await;
+}

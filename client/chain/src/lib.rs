@@ -18,6 +18,7 @@ mod equity;
 mod execute;
 mod file_parts;
 mod ingest;
+mod inherited;
 mod lookup;
 mod loyalty;
 mod mall;

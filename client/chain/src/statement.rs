@@ -4,7 +4,6 @@
 //! validator serves the transactions.
 
 use std::time::{Duration, Instant};
-use wmall_client_light::Connection;
 
 use wmall_chain_api::{ChainApiClient, EntryView, PlaceView, Subject};
 use wmall_chain_runtime::records::Record;
@@ -57,41 +56,6 @@ fn served(entry: &EntryView) -> Result<Served, ChainError> {
 }
 
 impl ChainClient {
-    /// Returns the holdings that an account had when this chain succeeded its predecessor, as F + 1 validators
-    /// report them. A chain without a predecessor has none.
-    ///
-    /// # Errors
-    ///
-    /// [`ChainError::NotProven`] if too few validators agree.
-    pub async fn inherited_holdings(
-        &self,
-        account: &AccountId,
-    ) -> Result<Vec<Holding>, ChainError> {
-        match self.genesis().predecessor {
-            Some(_) => self.inherited(account, None).await,
-            None => Ok(Vec::new()),
-        }
-    }
-
-    async fn inherited(
-        &self,
-        account: &AccountId,
-        asset: Option<u32>,
-    ) -> Result<Vec<Holding>, ChainError> {
-        let id = (*account).into();
-        let request = |client: Connection| async move {
-            client.inherited_holdings(id, asset).await.map_err(failed)
-        };
-        let holdings = self
-            .network
-            .agree("the inherited balances have no proof", request)
-            .await?;
-        holdings
-            .iter()
-            .map(|holding| Ok(decode(&holding.0)?))
-            .collect()
-    }
-
     /// Returns an account's balance before the chain's first block: that of the genesis, or the inherited one.
     ///
     /// # Errors
@@ -109,13 +73,18 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// Only the [common errors](ChainClient#errors).
+    /// [`ChainError::NotFound`] if the validator runs a release before 0.4.0.
     pub async fn positions(
         &self,
         account: &AccountId,
     ) -> Result<wmall_chain_runtime::OpenPositions, ChainError> {
         let query = serde_json::json!({ "positions": { "account": account, "at_ms": wmall_base::clock::now_ms() } });
-        self.query_as("members", query).await
+        let found = self.query_if_known("members", query).await?;
+        found.ok_or_else(|| {
+            ChainError::NotFound(
+                "the validator cannot list positions; it needs release 0.4.0".into(),
+            )
+        })
     }
 
     /// Returns an account's holding before the chain's first block.

@@ -2,9 +2,10 @@
 
 use bincode::{Decode, Encode};
 use futures_util::future::join_all;
+use jsonrpsee::core::client::Error as CallError;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView};
+use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView, is_unknown_query};
 use wmall_chain_runtime::issuers::AssetInfo;
 use wmall_chain_runtime::payments::{REFERENCES, Referenced};
 use wmall_client_light::{ChainError, Connection, QUICK_CALL_TIMEOUT, failed};
@@ -233,7 +234,7 @@ impl ChainClient {
         query_at(&self.nearest().await?, module, query).await
     }
 
-    /// Like [`Self::query_as`], but returns `None` if the validator rejects the query, as one of an older release does.
+    /// Like [`Self::query_as`], but returns `None` if the validator does not know the query, as one of an older release.
     ///
     /// # Errors
     ///
@@ -243,9 +244,9 @@ impl ChainClient {
         module: &str,
         query: Value,
     ) -> Result<Option<T>, ChainError> {
-        match self.query_as(module, query).await {
-            Err(ChainError::Refused(_)) => Ok(None),
-            response => response.map(Some),
+        match self.nearest().await?.query(module.into(), query).await {
+            Err(why) if is_unknown_query(&why) => Ok(None),
+            response => parse_response(response).map(Some),
         }
     }
 
@@ -335,6 +336,12 @@ pub(crate) async fn query_at<T: DeserializeOwned>(
     module: &str,
     query: Value,
 ) -> Result<T, ChainError> {
-    serde_json::from_value(client.query(module.into(), query).await.map_err(failed)?)
+    parse_response(client.query(module.into(), query).await)
+}
+
+fn parse_response<T: DeserializeOwned>(
+    response: Result<Value, CallError>,
+) -> Result<T, ChainError> {
+    serde_json::from_value(response.map_err(failed)?)
         .map_err(|error| ChainError::NotProven(error.to_string()))
 }

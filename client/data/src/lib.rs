@@ -17,7 +17,7 @@ pub use alerts::{Alert, AlertKind};
 pub use customers::{
     Cohort, CustomerScore, Purchase, Segment, SegmentTotal, cohorts, scores, segments,
 };
-pub use export::{Destination, ExportError, Exported, Scope, export};
+pub use export::{Destination, ExportError, ExportGap, Exported, GapKind, Scope, export};
 pub use forecast::{DayForecast, RedemptionForecast};
 pub use funnel::Funnel;
 pub use read::{Insights, Recent};

@@ -54,6 +54,18 @@ pub(crate) async fn query<T: DeserializeOwned>(
         .map_err(|why| unavailable("corrupt", why))
 }
 
+/// Like [`query`], but returns `None` if the validator runs an older release that does not know the query.
+pub(crate) async fn query_if_known<T: DeserializeOwned>(
+    rpc: &WsClient,
+    module: &str,
+    query: Value,
+) -> Result<Option<T>> {
+    match rpc.query(module.into(), query).await {
+        Err(why) if wmall_chain_api::is_unknown_query(&why) => Ok(None),
+        response => serde_json::from_value(response?).map_err(|why| unavailable("corrupt", why)),
+    }
+}
+
 /// Reads a list that a module returns in pages.
 async fn list<T: DeserializeOwned>(
     rpc: &WsClient,

@@ -11,7 +11,7 @@ import type { MemberSecret } from "./keys.js";
 import { provenPage, provenValue } from "./merkle.js";
 import type { Network, Peer } from "./network.js";
 import { executed, transactionId, type Executed, type Place } from "./receipts.js";
-import { QUICK_CALL_MS, sleep } from "./rpc.js";
+import { InvalidRequest, QUICK_CALL_MS, sleep } from "./rpc.js";
 
 const PAGE = 100;
 const MAX_PARTIAL_PAGES = 100;
@@ -287,10 +287,10 @@ export class Reader {
     return this.network.inquire((peer) => peer.current.call("query", [module, query]));
   }
 
-  /** Like `query`, but returns null if the validators reject the query, as those of an older release do. */
+  /** Like `query`, but returns null if the validators do not know the query, as those of an older release. */
   async queryIfKnown(module: string, query: unknown): Promise<unknown> {
     return this.query(module, query).catch((error: unknown) => {
-      if (error instanceof WmallError && error.code === "refused") return null;
+      if (error instanceof InvalidRequest) return null;
       throw error;
     });
   }

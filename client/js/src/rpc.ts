@@ -5,6 +5,7 @@ import { WmallError } from "./errors.js";
 export const QUICK_CALL_MS = 5000;
 const MAX_RESPONSE = 64 << 20;
 const CODES = new Map([[1, "not_found"], [3, "timeout"], [5, "denied"], [6, "not_found"]]);
+const INVALID_REQUEST = 2;
 
 interface Proof {
   proof: string;
@@ -125,6 +126,7 @@ export class Validator {
       if (response.status === 401) throw new WmallError("denied", `${this.address} rejected this client's access token`);
       if (response.status !== 200) throw new Error(`HTTP status ${response.status}`);
       const { result, error } = JSON.parse(text) as { result: Results[M]; error?: { code: number; message: string } };
+      if (error?.code === INVALID_REQUEST) throw new InvalidRequest("refused", String(error.message));
       if (error) throw new WmallError(CODES.get(error.code) ?? "refused", String(error.message));
       return result;
     } catch (thrown) {
@@ -133,3 +135,6 @@ export class Validator {
     }
   }
 }
+
+/** The validator does not accept the request's arguments, so a retry cannot help. */
+export class InvalidRequest extends WmallError {}

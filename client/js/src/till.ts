@@ -41,7 +41,7 @@ export interface TillReport {
 
 function entriesOf({ action, events, timeMs, result, isRepeat }: Executed, merchant: string): TillEntry[] {
   if (!action || result !== 0 || isRepeat) return [];
-  if ("bills" in action &&  action.bills.pay.bill.merchant === merchant) {
+  if ("bills" in action && action.bills.pay.bill.merchant === merchant) {
     const { bill } = action.bills.pay;
     return [{ kind: bill.in_points ? "redeemed" : "paid", reference: bill.reference, units: bill.units, timeMs, bill }];
   }
@@ -166,7 +166,6 @@ export class Till {
     if (units > bill.units) throw new WmallError("usage", "a refund cannot exceed its payment");
     const reference = CREDIT + payment.transaction;
     if (await this.chain.query("points", { entry: { merchant, reference } })) return null;
-    if (Number(await this.chain.queryIfKnown("bills", { refunded: { bill: { ...bill, merchant }, party: merchant } })) > 0) return null;
     if (!bill.in_points) {
       const rate = await this.chain.tableEntry("exchange.rates", merchant);
       if (!rate) throw new WmallError("not_found", "the merchant has not posted a rate");

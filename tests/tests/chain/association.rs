@@ -28,11 +28,35 @@ fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
     (node, address)
 }
 
+/// Takes all follower slots of the validators, until the returned runtime is dropped.
+fn occupy_follower_slots(cluster: &Cluster) -> tokio::runtime::Runtime {
+    const SLOTS: usize = 16;
+    for validator in VALIDATORS {
+        cluster.reconfigure(validator, |config| {
+            wmall_tests::section(config, "followers").insert("open".into(), true.into());
+        });
+    }
+
+    let genesis = client(cluster).genesis().clone();
+    let addresses = VALIDATORS.map(|validator| cluster.address(validator).parse().unwrap());
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.spawn(
+        async move { wmall_chain::occupy_follower_slots(&genesis, &addresses, SLOTS).await },
+    );
+
+    wait_for(cluster, "no follower slot is free", |v| {
+        is_active(v) && v["followers"][SLOTS - 1].is_string()
+    });
+    runtime
+}
+
 #[test]
 #[ignore = "test-all"]
 fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivocates() {
     let cluster = &up_in_production(&["4", "--equity"]);
-    let (operator, load) = (User::operator(cluster), Load::begin(cluster, 2));
+    let followers = occupy_follower_slots(cluster);
+    let operator = User::operator(cluster);
+    let load = Load::begin(cluster, 2);
     // One election follows another without a gap, so a ballot is never late.
     let settings = "--set gov.seats=4 --set gov.turnout_bps=1000 \
                     --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";
@@ -131,6 +155,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
                 == [false, false, true, true, true, true]
         },
     );
+    drop(followers);
     assert_eq!(
         cluster.json(&["equity", "show"])["supply"],
         "999980000000000",

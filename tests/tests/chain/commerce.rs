@@ -59,6 +59,19 @@ impl Scene {
         this
     }
 
+    /// Returns the shell command that gives the SDKs' scripts the keys and tokens of the shop and its buyer.
+    pub(super) fn variables(&self) -> String {
+        let cluster = &self.cluster;
+        let mut script = format!("export WMALL_CA={}", cluster.path("net/rpc/rpc.pem"));
+        for (name, user) in [("SHOP", &self.shop), ("BUYER", &self.alice)] {
+            let token = cluster
+                .signer_config(&["--key", &user.key])
+                .replace("client.toml", "rpc.token");
+            script += &format!(" {name}_KEY={} {name}_TOKEN=$(cat {token})", user.key);
+        }
+        script
+    }
+
     fn sends(&self, user: &User, command: &str) {
         user.sends(&self.cluster, &words(command));
     }

@@ -362,6 +362,19 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
             )),
         )
     };
+
+    // The withdrawal of a frozen holder is not paid, and does not hold up the later ones.
+    drop(daemon);
+    let victim = User::of_devnet(cluster, "merchant-1");
+    victim.sends(
+        cluster,
+        &words(&format!(
+            "evm withdraw {payee} --amount 7 --reference theft"
+        )),
+    );
+    enact(cluster, &["member", "suspend", &victim.address]);
+    let daemon = both.spawn("coins", "gateway run");
+
     both.until_state(&withdraw(&blocked, 5), "refunded");
     let backup = std::fs::read(cluster.path("coins/queue.json")).unwrap();
     both.until_state(&withdraw(&payee, 10), "awaits_finality");

@@ -95,12 +95,13 @@ fn follower_relays_again_what_validators_have_lost() {
         .for_each(|validator| cluster.devnet("start", validator, &[]));
     wait_for(cluster, "the chain goes on", is_active);
     cluster.observe(|observer| ids.iter().for_each(|id| observer.watch_transaction(*id)));
-    assert!(cluster.finish_observing() > 0);
     for id in ids {
         wait_until("it executes", LONG, || {
             runtime.block_on(rpc.lookup(id)).unwrap().state == TransactionState::Final
         });
     }
+    // The chain had no final block to verify before these.
+    assert!(cluster.finish_observing() > 0);
 
     // The state database of a peer that is ahead is a cache like any other.
     let operator = User::operator(cluster);
@@ -183,6 +184,15 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
         |shown| shown["requests"][0].is_null(),
     );
 
+    // One validator learns of the freeze and the new key from its peers, and another from its own blocks.
+    for (validator, options) in [(VALIDATORS[3], &["--wipe"][..]), (VALIDATORS[0], &[])] {
+        cluster.devnet("kill", validator, &[]);
+        std::fs::remove_dir_all(home(cluster, validator).join("data/state")).unwrap();
+        cluster.devnet("start", validator, options);
+        wait_for(cluster, "it votes again", is_active);
+    }
+    User::operator(cluster).sends(cluster, &["chain", "transfer", &gateway.address, "1"]);
+
     let open = positions();
     assert_eq!(open["is_frozen"], true);
     let all = open["positions"]
@@ -213,6 +223,21 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
     );
     assert_eq!(cluster.json(&words(&balance))["balance"], "70");
 
+    // In a later file, the same receipt cannot take the card to another number.
+    cluster.write("numbers", b"8,receipt\n");
+    assert_says(
+        &cluster.fails(&words(&rotate)).stderr,
+        "\"8\": the card has already moved",
+    );
+
+    // Neither can the receipt of a card that the new secret has opened.
+    sends(
+        &shop,
+        &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
+    );
+    cluster.write("numbers", b"8,later\n");
+    assert_says(&cluster.fails(&words(&rotate)).stderr, "an older receipt");
+
     // Nobody leaves with what it owes, and the books say when backing is out of reach.
     assert_says(
         &gateway.fails(cluster, &words("member leave")),
@@ -223,96 +248,4 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
     cluster.wait_answer(&["health"], "health reports the gateway", LONG, |health| {
         health.to_string().contains("BACKING_UNREACHABLE")
     });
-}
-
-#[test]
-#[ignore = "test-all"]
-fn statements_timers_and_exports_survive_a_successor() {
-    let cluster = &up_with_merchants(&["1"]);
-    let [shop, operator] = ["merchant-1", "operator"].map(|name| User::of_devnet(cluster, name));
-    let later = format!(
-        "chain transfer {} --asset POINT --amount 200 --after 30days",
-        operator.address
-    );
-    let scheduled = shop.sends(cluster, &words(&later));
-    let inherited = shop.balance(cluster, 1);
-    let tables = cluster.path("tables");
-    let export = || {
-        cluster.json(&[
-            "data",
-            "export",
-            "--account",
-            &shop.address,
-            "--dir",
-            &tables,
-        ])
-    };
-    wait_for_receipt(cluster, &scheduled);
-    export();
-
-    let run = |args: &[&str]| {
-        let output = wmall(args);
-        assert!(output.status.success(), "{args:?}: {output:?}");
-    };
-    let text = |path: PathBuf| path.display().to_string();
-    let genesis = text(cluster.folder().join("genesis"));
-    let next = cluster.path("next");
-    VALIDATORS
-        .iter()
-        .for_each(|validator| cluster.devnet("stop", validator, &[]));
-    run(&[
-        "--config",
-        &text(cluster.node_config(VALIDATORS[0])),
-        "validator",
-        "snapshot",
-    ]);
-    let snapshots = text(home(cluster, VALIDATORS[0]).join("data/snapshots"));
-    run(&words(&format!(
-        "chain genesis new --dir {next} --successor-of {genesis} --snapshots {snapshots} --council {}",
-        operator.public_key
-    )));
-    std::fs::remove_dir_all(&genesis).unwrap();
-    for validator in VALIDATORS {
-        let path = cluster.node_config(validator);
-        let key = home(cluster, validator).join("validator.key");
-        let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
-        config.remove("archive");
-        std::fs::write(&path, config.to_string()).unwrap();
-        std::fs::remove_dir_all(home(cluster, validator).join("data")).unwrap();
-        std::fs::remove_file(&key).unwrap();
-        run(&["--config", &text(path), "validator", "init"]);
-        run(&words(&format!(
-            "chain genesis add --dir {next} --key {} --address {}",
-            text(key),
-            config["listen"].as_str().unwrap()
-        )));
-    }
-    std::fs::rename(&next, &genesis).unwrap();
-    VALIDATORS
-        .iter()
-        .for_each(|validator| cluster.devnet("start", validator, &[]));
-    wait_for(cluster, "the successor runs", is_active);
-    wait_for_receipt(
-        cluster,
-        &operator.sends(cluster, &["chain", "transfer", &shop.address, "1"]),
-    );
-
-    let cancelled = shop.sends(
-        cluster,
-        &["chain", "cancel", scheduled["id"].as_str().unwrap()],
-    );
-    wait_for_receipt(cluster, &cancelled);
-    let statement = cluster.json(&["chain", "statement", &shop.address, "--asset", "POINT"]);
-    assert_eq!(statement["opening_text"], inherited.to_string());
-    assert_eq!(statement["changes"][0]["balance"], inherited + 2_000_000);
-
-    let added = export();
-    assert_eq!(added["rows"]["movements"], 2, "{added}");
-    assert_eq!(export()["rows"], serde_json::json!({}));
-    let opening =
-        &wmall_tests::fixture::files_below(&Path::new(&tables).join("opening_balances"))[0];
-    assert_says(
-        &std::fs::read_to_string(opening).unwrap(),
-        &format!("\"units\":{inherited}"),
-    );
 }

@@ -147,6 +147,27 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
     );
     cluster.run(&["chain", "draft", "sign", &draft, "--key", &shop.key]);
     wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
+
+    // From here on, both sessions share a visitor's token.
+    let token = cluster.run(&words(&format!(
+        "chain token {} shared --role visitor",
+        cluster.path("net/rpc/tokens")
+    )));
+    for user in [&session, &second] {
+        let config = cluster.signer_config(&["--key", &user.key]);
+        std::fs::write(config.replace("client.toml", "rpc.token"), &token).unwrap();
+    }
+    let visitor = cluster.signer_config(&["--key", &session.key]);
+    for user in [&alice, &session] {
+        let denied =
+            wmall_tests::wmall_fails(&["--config", &visitor, "chain", "account", &user.address]);
+        assert_says(&denied.stderr, "token");
+    }
+    assert_says(
+        &session.fails(&cluster, &["chain", "transfer", &bob.address, "1"]),
+        "token",
+    );
+
     sends(&session, &format!("pay {menu} --amount 2.00"));
     sends(&session, &format!("vote {menu} rice"));
     sends(&second, &gold);

@@ -220,14 +220,7 @@ node customer.mjs python till.py && node customer.mjs node till.js"#));
 fn a_shop_and_its_buyer_use_both_packages_and_duckdb() {
     let scene = super::commerce::Scene::new();
     let cluster = &scene.cluster;
-    let mut script = format!("export WMALL_CA={}", cluster.path("net/rpc/rpc.pem"));
-    for (name, user) in [("SHOP", &scene.shop), ("BUYER", &scene.alice)] {
-        let token = cluster
-            .signer_config(&["--key", &user.key])
-            .replace("client.toml", "rpc.token");
-        script += &format!(" {name}_KEY={} {name}_TOKEN=$(cat {token})", user.key);
-    }
-    Installed::new(cluster).shell(&(script + "; python commerce.py; node commerce.mjs"));
+    Installed::new(cluster).shell(&(scene.variables() + "; python commerce.py; node commerce.mjs"));
     assert_eq!(
         scene.texts(&scene.shop, "--order 1"),
         serde_json::json!(["from JS 好", "from Python 好"])

@@ -15,6 +15,8 @@ use super::prelude::*;
 const MAX_SEARCHED: usize = 100_000;
 /// The most positions in the response to a query.
 const MAX_LISTED: usize = 1000;
+/// The most incoming positions among them. Other parties create these, and must not crowd out the account's own.
+const MAX_INCOMING: usize = 100;
 
 /// The money that a module keeps for others, and the debts that it records.
 pub(crate) trait Positions {
@@ -103,6 +105,8 @@ pub struct OpenPosition {
     pub is_debt: bool,
     /// Whether the amount is on its way to another party. A recovered account should review it.
     pub is_outgoing: bool,
+    /// Whether the amount is on its way to the account, and still belongs to the payer.
+    pub is_incoming: bool,
     /// The account's own next step towards getting the amount back, or settling the debt.
     pub action: Option<ClosingAction>,
     /// When the position ends or advances by itself, in milliseconds since the Unix epoch.
@@ -117,6 +121,7 @@ impl OpenPosition {
             units,
             is_debt: false,
             is_outgoing: false,
+            is_incoming: false,
             action: None,
             due_ms: None,
         }
@@ -155,7 +160,7 @@ impl OpenPosition {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct OpenPositions {
-    /// Up to 1,000 positions, by module.
+    /// Up to 1,000 positions, by module. At most 100 of them are incoming.
     pub positions: Vec<OpenPosition>,
     /// Whether there may be more, because there are that many, or a table has over 100,000 entries.
     pub is_partial: bool,
@@ -177,6 +182,8 @@ pub(crate) struct Listing<'a> {
     pub(crate) now_ms: u64,
     owners: Owners<'a>,
     frozen: Vec<AccountId>,
+    /// The users' scheduled actions, which are read once for all modules.
+    schedule: Option<Vec<ScheduledAction>>,
     found: OpenPositions,
     /// The sum of the positions in each module account and asset.
     totals: BTreeMap<(AccountId, AssetId), u128>,
@@ -191,6 +198,7 @@ impl<'a> Listing<'a> {
             frozen: state
                 .get(&wmall_ledger::SUSPENDED, &())?
                 .unwrap_or_default(),
+            schedule: None,
             found: OpenPositions::default(),
             totals: BTreeMap::new(),
         })
@@ -246,9 +254,14 @@ impl<'a> Listing<'a> {
         module: u16,
     ) -> Read<Vec<(ScheduledAction, T)>> {
         let state = self.state;
-        let all = self.bounded(|max| state.scheduled(max))?;
-        let own = |action: ScheduledAction| act_in(module, &action.body).map(|due| (action, due));
-        Ok(all.into_iter().filter_map(own).collect())
+        if self.schedule.is_none() {
+            self.schedule = Some(self.bounded(|max| state.scheduled(max))?);
+        }
+
+        let own = |action: &ScheduledAction| {
+            act_in(module, &action.body).map(|due| (action.clone(), due))
+        };
+        Ok(self.schedule.iter().flatten().filter_map(own).collect())
     }
 
     /// Adds a position of `owner` whose units are in the account `kept_in`. An empty one is left out.
@@ -258,6 +271,22 @@ impl<'a> Listing<'a> {
             *total = total.saturating_add(position.units.into());
             self.add_unaudited(owner, position);
         }
+    }
+
+    /// Adds a payment that the queried account expects. Returns false if the list has no room for it.
+    pub(crate) fn add_incoming(&mut self, position: OpenPosition) -> bool {
+        let listed = &mut self.found.positions;
+        let incoming = listed.iter().filter(|known| known.is_incoming).count();
+        if incoming >= MAX_INCOMING || listed.len() >= MAX_LISTED {
+            self.found.is_partial = true;
+            return false;
+        }
+
+        listed.push(OpenPosition {
+            is_incoming: true,
+            ..position
+        });
+        true
     }
 
     /// Adds a position whose units are hidden, or may already have left this chain.

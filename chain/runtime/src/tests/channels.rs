@@ -65,7 +65,7 @@ fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
     }
 }
 
-fn other(number: u64) -> Chain {
+pub(super) fn other(number: u64) -> Chain {
     Chain::of(&Genesis {
         time: Time(NOW - number),
         ..third(FeeRule::FREE)
@@ -86,7 +86,7 @@ fn connected() -> [Chain; 2] {
     [main, side]
 }
 
-fn send(peer: ChainId, to: u8, units: u64, timeout_ms: u64) -> Body {
+pub(super) fn send(peer: ChainId, to: u8, units: u64, timeout_ms: u64) -> Body {
     Act::Send {
         peer: peer.0.0,
         to: account(to),

@@ -37,8 +37,12 @@ const RELEASED: [(u16, &str); 3] = [
         "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49",
     ),
 ];
-/// A case that needs more blocks than this is left out, which keeps a file below 1 MiB.
+/// A case that needs more blocks than this is left out.
 const MAX_BYTES_PER_CASE: usize = 24_000;
+/// The selection ends before the file reaches the repository's limit.
+const MAX_FILE_BYTES: usize = 1_000_000;
+/// A successful action counts as this many other cases, so that all of them fit into the file.
+const SUCCESS_WEIGHT: usize = 16;
 
 /// Something that a block exercises. `variant` is the index in the module's `Act` or `Due`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +61,15 @@ enum Case {
     HoldExpired,
     /// A path in the JSON of a successful action or of an event. This tells nested variants and options apart.
     Field(String),
+}
+
+impl Case {
+    fn weight(&self) -> usize {
+        match self {
+            Self::Action { code: 0, .. } | Self::Scheduled { code: 0, .. } => SUCCESS_WEIGHT,
+            _ => 1,
+        }
+    }
 }
 
 fn file_of(protocol: u16) -> PathBuf {
@@ -346,12 +359,16 @@ fn manual_select_recordings() {
     };
     let mut sizes = Vec::from_iter(recordings.iter().map(sizes_of));
     let mut lengths = BTreeMap::new();
+    let mut file = Vec::new();
     loop {
         let starts = (0..recordings.len()).flat_map(|chain| {
             (1..).zip(uncovered[chain].iter().zip(&sizes[chain])).scan(
                 (0, 1),
                 move |sum, (length, (cases, size))| {
-                    *sum = (sum.0 + cases.len(), sum.1 + size);
+                    *sum = (
+                        sum.0 + cases.iter().map(Case::weight).sum::<usize>(),
+                        sum.1 + size,
+                    );
                     Some(((sum.0 << 32) / sum.1, chain, length))
                 },
             )
@@ -360,7 +377,14 @@ fn manual_select_recordings() {
         if gain < (1 << 32) / MAX_BYTES_PER_CASE {
             break;
         }
+
         lengths.insert(best, length);
+        let larger = pack(&recordings, &lengths);
+        if larger.len() > MAX_FILE_BYTES {
+            break;
+        }
+        file = larger;
+
         let covered = BTreeSet::from_iter(uncovered[best][..length].iter().flatten().cloned());
         uncovered
             .iter_mut()
@@ -377,13 +401,18 @@ fn manual_select_recordings() {
                 .fill(0);
         }
     }
+    std::fs::write(file_of(protocol), file).unwrap();
+}
+
+/// Returns a file with the first blocks of some recordings. `lengths` has their number, by the recording's index.
+fn pack(recordings: &[Recording], lengths: &BTreeMap<usize, usize>) -> Vec<u8> {
     let mut selected = Packed::default();
     for (chain, length) in lengths {
-        let mut recording = recordings[chain].clone();
-        recording.blocks.truncate(length);
+        let mut recording = recordings[*chain].clone();
+        recording.blocks.truncate(*length);
         selected.add(recording);
     }
-    std::fs::write(file_of(protocol), encode(&selected)).unwrap();
+    encode(&selected)
 }
 
 /// Returns the recorded transactions of each action in the registry.

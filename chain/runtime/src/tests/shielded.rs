@@ -40,14 +40,14 @@ fn enabled(fees: FeeRule) -> Chain {
     chain
 }
 
-fn opening(units: u64, seed: u64) -> Opening {
+pub(super) fn opening(units: u64, seed: u64) -> Opening {
     Opening {
         units,
         seed: blake3::hash(&seed.to_le_bytes()).into(),
     }
 }
 
-fn action(
+pub(super) fn action(
     spend: &[(u64, Opening)],
     (shield, unshield): (u64, u64),
     outputs: &[(u8, Opening)],

@@ -5,6 +5,7 @@
 //! last, when all files are durable. A snapshot without an index is ignored.
 
 mod fetch;
+mod opening;
 mod succeed;
 mod take;
 
@@ -32,7 +33,8 @@ use super::state::{LedgerState, NewState};
 use crate::error::RunError;
 
 pub(crate) use self::fetch::{Fetching, NextFile};
-pub(crate) use self::succeed::{Inherited, OpeningState};
+pub(crate) use self::opening::OpeningState;
+pub(crate) use self::succeed::Inherited;
 pub use self::succeed::{SuccessionError, check_succession, succeed};
 pub(crate) use self::take::take;
 

@@ -3,13 +3,9 @@
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use wmall_chain_runtime::{Sections, launch};
-use wmall_ledger::{
-    AccountId, AssetId, Genesis, Key, LightClient, Predecessor, State, StateError, WithWrites,
-    Writes, account_key, holding_key,
-};
+use wmall_ledger::{Checkpoint, Genesis, Key, LightClient, Predecessor, State, StateError};
 use wmall_rbft::{Digest, Sequence};
 use wmall_runtime::folder::write_durably;
 
@@ -154,6 +150,10 @@ pub(crate) struct Inherited {
 }
 
 impl Inherited {
+    pub(super) fn checkpoint(&self) -> &Checkpoint {
+        &self.snapshot.checkpoint.checkpoint
+    }
+
     /// Finds the predecessor's snapshot in the genesis directory. Returns `None` if the chain has no
     /// predecessor.
     pub(crate) fn find(
@@ -224,54 +224,5 @@ impl State for Inherited {
 
         found.truncate(max);
         Ok(found)
-    }
-}
-
-/// The state of a successor before its first block.
-pub(crate) struct OpeningState {
-    inherited: Inherited,
-    genesis: Genesis,
-    sections: Sections,
-    /// What the genesis changes. It is computed on first use.
-    writes: OnceLock<Writes>,
-}
-
-impl OpeningState {
-    pub(crate) fn new(inherited: Inherited, genesis: Genesis, sections: Sections) -> Self {
-        Self {
-            inherited,
-            genesis,
-            sections,
-            writes: OnceLock::new(),
-        }
-    }
-
-    /// Returns an account's encoded holdings: that of `asset`, or up to `max` of all.
-    pub(crate) fn holdings(
-        &self,
-        account: &AccountId,
-        asset: Option<AssetId>,
-        max: usize,
-    ) -> Result<Vec<Vec<u8>>, StateError> {
-        let writes = match self.writes.get() {
-            Some(writes) => writes,
-            None => {
-                let writes = launch(&self.genesis, &self.sections, &self.inherited)
-                    .map_err(|why| StateError(why.to_string()))?;
-                self.writes.get_or_init(|| writes)
-            }
-        };
-
-        let mut keys = [account_key(account); 2];
-        match asset {
-            Some(asset) => keys = [holding_key(account, asset); 2],
-            None => keys[1][16..].fill(u8::MAX),
-        }
-
-        let entries = WithWrites(&self.inherited, writes).entries(keys[0]..=keys[1], max + 1)?;
-        let holdings = entries
-            .into_iter()
-            .filter(|(key, _)| *key != account_key(account));
-        Ok(holdings.map(|(_, holding)| holding).take(max).collect())
     }
 }

@@ -3,39 +3,31 @@
 //! The cursor records a part's range before its files are written. After a crash, or in a second process, the same range
 //! therefore yields the same files, and no row is lost or repeated. Memory holds one part.
 
+mod cursor;
 mod destination;
 mod error;
+mod gaps;
 mod source;
+mod succession;
 mod tables;
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::json;
-use wmall_chain_api::{ChainApiClient, Hex, Subject};
+use wmall_chain_api::{ChainApiClient, Subject};
 use wmall_chain_runtime::members::Member;
 use wmall_client::{ChainClient, ChainError};
-use wmall_ledger::AccountId;
 use wmall_proto::rpc::Condition;
 
+pub use self::cursor::Scope;
+use self::cursor::{Cursor, Progress};
 pub use self::destination::Destination;
 pub use self::error::ExportError;
-use self::source::{Mark, Source};
-use self::tables::{OPENING_BALANCES, Tables};
-
-const CURSOR: &str = "export.json";
-
-/// Whose events are exported. The validators apply the role of the client's token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Scope {
-    /// An account's history, and the closed orders of its shop.
-    Account(AccountId),
-    /// All blocks, and the closed orders of all shops. It needs an auditor's token.
-    Everything,
-}
+pub use self::gaps::{ExportGap, GapKind};
+use self::source::Source;
+use self::tables::OPENING_BALANCES;
 
 /// What one run has added.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -46,142 +38,9 @@ pub struct Exported {
     pub height: u64,
     /// Number of new rows, by table.
     pub rows: BTreeMap<String, u64>,
-}
-
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
-struct Progress {
-    /// All rows before this mark are written.
-    done: Mark,
-    /// The end of the part that is being written, and its number of rows.
-    writing: Option<(Mark, u64)>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Cursor {
-    format: u32,
-    chain: Hex,
-    scope: Scope,
-    sources: BTreeMap<String, Progress>,
-    /// Number of successor chains onto which the export has continued. Heights start again on each.
-    #[serde(default)]
-    successions: u32,
-    /// Whether the balances that the chain has inherited are written.
-    #[serde(default)]
-    has_opening: bool,
-    #[serde(skip)]
-    condition: Condition,
-}
-
-impl Cursor {
-    /// Opens the cursor of the chain `lineage[0]`, or of one of its predecessors.
-    async fn open(
-        to: &Destination,
-        lineage: &[[u8; 32]],
-        scope: Scope,
-    ) -> Result<Self, ExportError> {
-        let chain = Hex(lineage[0]);
-        let (bytes, condition) = to.read(CURSOR).await?;
-        let found = match bytes {
-            Some(bytes) => Some(Self {
-                condition,
-                ..serde_json::from_slice(&bytes).map_err(|_| ExportError::Damaged)?
-            }),
-            None => to.is_empty().await?.then(|| Self {
-                format: 1,
-                chain,
-                scope,
-                sources: BTreeMap::new(),
-                successions: 0,
-                has_opening: false,
-                condition,
-            }),
-        };
-
-        let mut cursor = found
-            .filter(|cursor| {
-                cursor.format == 1 && cursor.scope == scope && lineage.contains(&cursor.chain.0)
-            })
-            .ok_or(ExportError::Foreign)?;
-        if cursor.chain != chain {
-            cursor.chain = chain;
-            cursor.successions += 1;
-            cursor.has_opening = false;
-            // The successor may lack rows of an unfinished part, so the part is planned again.
-            cursor
-                .sources
-                .values_mut()
-                .for_each(|progress| progress.writing = None);
-        }
-
-        Ok(cursor)
-    }
-
-    /// Returns the name of a source's progress and files.
-    fn name_of(&self, source: &Source) -> String {
-        match source {
-            Source::Blocks | Source::History(..) if self.successions > 0 => {
-                format!("{}.{}", source.name(), self.successions)
-            }
-            _ => source.name(),
-        }
-    }
-
-    /// Writes the balances that the exported accounts have inherited, once for each successor. Returns their number.
-    async fn write_opening(
-        &mut self,
-        chain: &ChainClient,
-        sources: &[Source],
-        to: &Destination,
-    ) -> Result<u64, ExportError> {
-        if self.has_opening || chain.genesis().predecessor.is_none() {
-            return Ok(0);
-        }
-
-        let mut tables = Tables::default();
-        for source in sources {
-            if let Source::Sales(account) = source {
-                for holding in chain.inherited_holdings(account).await? {
-                    tables.add_opening(chain.genesis().time.0, account, &holding);
-                }
-            }
-        }
-
-        // The cursor comes first, because a directory with other files is not taken for an export.
-        self.write(to).await?;
-        for (table, (bytes, _)) in &tables.0 {
-            to.write(
-                &format!("{table}/{:.32}.jsonl", self.chain.to_string()),
-                bytes,
-                Condition::None,
-            )
-            .await?;
-        }
-
-        self.has_opening = true;
-        self.write(to).await?;
-        Ok(tables.rows())
-    }
-
-    async fn save(
-        &mut self,
-        to: &Destination,
-        source: &Source,
-        progress: Progress,
-    ) -> Result<(), ExportError> {
-        self.sources.insert(self.name_of(source), progress);
-        self.write(to).await
-    }
-
-    async fn write(&mut self, to: &Destination) -> Result<(), ExportError> {
-        self.condition = to
-            .write(
-                CURSOR,
-                format!("{:#}\n", json!(self)).as_bytes(),
-                self.condition,
-            )
-            .await?;
-        Ok(())
-    }
+    /// Where the earlier chains' rows do not lead to the opening balances. Only the first complete run on a successor
+    /// reports them, and the table `gaps` keeps them.
+    pub gaps: Vec<ExportGap>,
 }
 
 async fn sources(chain: &ChainClient, scope: Scope) -> Result<Vec<Source>, ExportError> {
@@ -218,7 +77,11 @@ pub async fn export(
     from_height: u64,
 ) -> Result<Exported, ExportError> {
     let _lock = to.lock()?;
-    let mut cursor = Cursor::open(to, &chain.lineage().await?, scope).await?;
+    let lineage = chain.lineage().await?;
+    let mut cursor = Cursor::open(to, &lineage, scope).await?;
+    let sources = sources(chain, scope).await?;
+    succession::move_on(chain, &lineage, &mut cursor, &sources).await?;
+
     // The height refers to the chain on which the export began.
     let from_height = if cursor.successions > 0 {
         0
@@ -239,10 +102,10 @@ pub async fn export(
     let mut exported = Exported {
         height: head.final_height,
         rows: BTreeMap::new(),
+        gaps: cursor.gaps.clone(),
     };
 
-    let sources = sources(chain, scope).await?;
-    let opening = cursor.write_opening(chain, &sources, to).await?;
+    let opening = succession::write_opening(chain, &mut cursor, to).await?;
     exported
         .rows
         .extend((opening > 0).then(|| (OPENING_BALANCES.into(), opening)));
@@ -315,6 +178,11 @@ pub async fn export(
                 )
                 .await?;
         }
+    }
+
+    if !cursor.gaps.is_empty() {
+        cursor.gaps.clear();
+        cursor.write(to).await?;
     }
     Ok(exported)
 }

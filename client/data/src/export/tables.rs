@@ -10,6 +10,8 @@ use wmall_chain_runtime::{decode_act, decode_event, result_code};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Unsigned};
 
 pub(super) const OPENING_BALANCES: &str = "opening_balances";
+/// The characters of an address that depend only on the first half of the id.
+const PREFIX_LENGTH: usize = 31;
 
 /// The rows of one part, by table, with their number.
 #[derive(Default)]
@@ -51,7 +53,7 @@ impl Tables {
         self.0.values().map(|(_, rows)| rows).sum()
     }
 
-    fn add(&mut self, table: &'static str, row: &Value) {
+    pub(super) fn add(&mut self, table: &'static str, row: &Value) {
         let (bytes, rows) = self.0.entry(table).or_default();
         bytes.extend(row.to_string().bytes().chain([b'\n']));
         *rows += 1;
@@ -122,8 +124,14 @@ impl Tables {
         account: &AccountId,
         holding: &wmall_ledger::Holding,
     ) {
+        let address = account.address();
+        let is_complete = wmall_ledger::account_key(account) != account.0;
         let row = json!({
-            "time": timestamp(at_ms), "account": account.address(), "asset": holding.asset, "units": holding.balance
+            "time": timestamp(at_ms),
+            "account": is_complete.then_some(&address),
+            "account_prefix": address[..PREFIX_LENGTH],
+            "asset": holding.asset,
+            "units": holding.balance,
         });
         self.add(OPENING_BALANCES, &row);
     }

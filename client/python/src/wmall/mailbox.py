@@ -22,7 +22,7 @@ from .errors import WmallError
 from .explorer import Explorer
 from .keys import Key
 from .receipts import Executed
-from .rpc import to_bytes, to_text
+from .rpc import _InvalidRequestError, to_bytes, to_text
 
 _MAX_TEXT = 4096
 _SALT = 16
@@ -167,10 +167,8 @@ class Mailbox:
         try:
             chains = [self._client.chain_id, *self._client.query("members", "predecessors")]
             return envelope["chain"] in chains and self._client.query("members", {"signed": signed}) is True
-        except WmallError as error:
+        except _InvalidRequestError:
             # A validator of an older release does not know these queries.
-            if error.code != "refused":
-                raise
             return False
 
     def read(self, thread: int | str | None = None) -> Iterator[Letter]:

@@ -23,6 +23,7 @@ _MAX_RESPONSE = 64 << 20
 _MAX_KEPT = 4
 _MAX_IDLE_S = 10.0
 _CODES = {1: "not_found", 3: "timeout", 5: "denied", 6: "not_found"}
+_INVALID_REQUEST = 2
 
 
 def to_text(data: bytes) -> str:
@@ -49,6 +50,10 @@ def _close_all(idle: list[tuple[http.client.HTTPConnection, int, float]]) -> Non
 def _interrupt(connection: socket.socket) -> None:
     with suppress(OSError):
         connection.shutdown(socket.SHUT_RDWR)
+
+
+class _InvalidRequestError(WmallError):
+    """The validator does not accept the request's arguments, so a retry cannot help."""
 
 
 class Validator:
@@ -125,7 +130,9 @@ class Validator:
                 raise WmallError("unreachable", f"{self.address}: HTTP status {status}")
             response = json.loads(body)
             if "error" in response:
-                raise WmallError(_CODES.get(response["error"]["code"], "refused"), str(response["error"]["message"]))
+                code = response["error"]["code"]
+                kind = _InvalidRequestError if code == _INVALID_REQUEST else WmallError
+                raise kind(_CODES.get(code, "refused"), str(response["error"]["message"]))
             return response["result"]
         except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, RecursionError) as error:
             raise WmallError("unreachable", f"{self.address}: {error}") from error

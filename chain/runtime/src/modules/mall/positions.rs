@@ -5,6 +5,7 @@ use super::ads::AD_AUCTIONS;
 use super::order::{MAX_NUMBER, OPEN, PURCHASES, of_buyer};
 use super::{Act, ORDERS, OrderState, SHOPS, Step};
 use crate::framework::positions::Listing;
+use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::wmall::{BIDS, ESCROW, STAKES, WMALL};
@@ -24,16 +25,47 @@ impl Positions for Mall {
 
         list_orders(listing, point)?;
         for merchant in listing.accounts() {
-            let stake = state.get(&SHOPS, &merchant)?.map_or(0, |shop| shop.stake);
-            let position = OpenPosition::new(message!("Stake of the shop"), point, stake)
-                .closed_by(Act::Unstake.body());
-            listing.add(merchant, pot(MALL_MODULE, STAKES), position);
+            list_shop(listing, merchant, point)?;
         }
 
         state
             .get(&WMALL, &())?
             .map_or(Ok(()), |wmall| list_bids(listing, wmall))
     }
+}
+
+/// Lists a shop's stake, and the open orders that it secures.
+fn list_shop(listing: &mut Listing<'_>, merchant: AccountId, point: AssetId) -> Read<()> {
+    let state = listing.state;
+    let Some((shop, member)) = state
+        .get(&SHOPS, &merchant)?
+        .zip(state.get(&MEMBERS, &merchant)?)
+    else {
+        return Ok(());
+    };
+
+    // The audit counts each order's payment once, for its buyer.
+    let open = match listing.owner() {
+        Some(_) => listing.scan(&OPEN, positions(member.id, 0))?,
+        None => Vec::new(),
+    };
+
+    let stake = OpenPosition::new(message!("Stake of the shop"), point, shop.stake)
+        .closed_by(open.is_empty().then(|| Act::Unstake.body()));
+    listing.add(merchant, pot(MALL_MODULE, STAKES), stake);
+
+    for (_, id) in open {
+        let Some(order) = state.get(&ORDERS, &Position(id.into()))? else {
+            continue;
+        };
+
+        let description = message!("Order {order} of {buyer}", order = id, buyer = order.buyer);
+        let sale = OpenPosition::new(description, point, order.kept()).due(order.deadline_ms);
+        if !listing.add_incoming(sale) {
+            break;
+        }
+    }
+    Ok(())
 }
 
 fn list_orders(listing: &mut Listing<'_>, point: AssetId) -> Read<()> {

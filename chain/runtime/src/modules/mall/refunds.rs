@@ -80,8 +80,12 @@ impl Escrow<'_, '_, '_> {
                 match self.lines.iter_mut().find(|line| line.sku == sku) {
                     Some(line) if quantity <= line.kept() => line.returning = quantity,
                     line => {
-                        let left = line.map_or(0, |line| line.kept());
-                        let reason = format!("the order has only {left} of {sku:?} left to refund");
+                        let reason = match line.map(|line| line.kept()) {
+                            Some(left) => {
+                                format!("the order has only {left} of {sku:?} left to refund")
+                            }
+                            None => format!("the order has no {sku:?}"),
+                        };
                         return Err(self.context.reject(Error::NotReturnable.into(), reason));
                     }
                 }

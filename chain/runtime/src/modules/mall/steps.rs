@@ -67,8 +67,21 @@ impl Step {
     }
 }
 
-fn next_steps(state: OrderState) -> &'static str {
+fn next_steps(state: OrderState, has_partial_refunds: bool) -> &'static str {
     match state {
+        Placed if has_partial_refunds => {
+            "it can only be accepted, rejected, cancelled, or refunded in part or in full"
+        }
+        Accepted if has_partial_refunds => {
+            "it can only be shipped, rejected, or refunded in part or in full"
+        }
+        Shipped if has_partial_refunds => {
+            "it can only be received, disputed, closed, or refunded in part or in full"
+        }
+        Received if has_partial_refunds => {
+            "it can only be returned, disputed, closed, or refunded in part or in full"
+        }
+        Closed if has_partial_refunds => "it can only be rated, or refunded in part or in full",
         Placed => "it can only be accepted, rejected or cancelled",
         Accepted => "it can only be shipped or rejected",
         Shipped => "it can only be received, disputed, closed or refunded in full",
@@ -123,7 +136,7 @@ impl Escrow<'_, '_, '_> {
                 format!(
                     "order {} is {state}, so {}",
                     order.id,
-                    next_steps(order.state)
+                    next_steps(order.state, context.is_active(Rule::PartialRefunds))
                 ),
             ));
         };

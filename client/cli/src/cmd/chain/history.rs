@@ -249,6 +249,8 @@ pub(crate) struct Statement {
     opening_text: String,
     /// What the account holds and owes of the asset in the modules now. It is one validator's report.
     positions: Vec<wmall_chain_runtime::OpenPosition>,
+    /// Whether the account may have more positions than are listed.
+    has_more_positions: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -320,10 +322,20 @@ pub(crate) async fn statement(
         None => chain.opening_balance(&account, asset).await?,
     };
 
-    // A validator of an older release reports no positions.
-    let mut open = chain.positions(&account).await.unwrap_or_default();
+    let mut open = match chain.positions(&account).await {
+        // A validator of an older release reports no positions.
+        Err(wmall_client::ChainError::NotFound(_)) => Default::default(),
+        // The proven part of the statement does not depend on them.
+        Err(why) => {
+            eprintln!("warning: cannot list the open positions: {why}");
+            let mut unknown = wmall_chain_runtime::OpenPositions::default();
+            unknown.is_partial = true;
+            unknown
+        }
+        Ok(open) => open,
+    };
     open.positions.retain(|position| position.asset == asset);
-    let foot = match open.positions.is_empty() {
+    let foot = match open.positions.is_empty() && !open.is_partial {
         true => String::new(),
         false => format!("\n\n{}", super::positions::describe(chain, &open).await),
     };
@@ -336,14 +348,19 @@ pub(crate) async fn statement(
         changes,
         opening_text: opening.to_string(),
         positions: open.positions,
+        has_more_positions: open.is_partial,
     };
     let labels = Labels::of(chain, [asset]).await;
     context.format.print(&statement, |statement| {
         let name = labels.name(asset);
         let height = statement.height;
         let opening = labels.show(asset, opening);
-let head = format!("{name}, complete as of block {height}; --asset selects another asset\nopening balance: {opening}\n\n");
-let heads = ["time", "transaction", "from or to", "change", "balance"];
+        let head = format!(
+            "{name}, complete as of block {height}; --asset selects another asset\n\
+             opening balance: {opening}\n\n"
+        );
+
+        let heads = ["time", "transaction", "from or to", "change", "balance"];
         head + &table(
             &heads,
             statement

@@ -26,6 +26,9 @@ pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> Strin
             OpenPosition {
                 is_outgoing: true, ..
             } => "outgoing",
+            OpenPosition {
+                is_incoming: true, ..
+            } => "incoming",
             _ => "held",
         };
         let amount = wmall_chain_runtime::Part::Amount {
@@ -67,7 +70,7 @@ pub(super) async fn describe(chain: &ChainClient, open: &OpenPositions) -> Strin
         rows,
     );
     if open.is_partial {
-        text += "\n\nThere may be more positions than one query returns.";
+        text += "\n\nThere may be more positions than are listed.";
     }
     if open.is_frozen {
         text += "\n\nThe account is frozen.";

@@ -195,10 +195,11 @@ impl CashArgs {
             }
         };
         if chain.member(&gateway).await?.status != Status::Active {
-            return Err(
-                Failure::check("refused", "the gateway is suspended or revoked")
-                    .hint("choose another with --gateway"),
-            );
+            return Err(Failure::check(
+                "refused",
+                "the gateway has left, or is suspended or revoked",
+            )
+            .hint("choose another with --gateway"));
         }
         Ok(vault_of(chain, &gateway).await?)
     }

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_api::MemberSecret;
 use wmall_chain_runtime::points::{
-    Act, Customer, MAX_ENTRIES, MEMBER_TOTALS, MemberId, MemberTotals,
+    Act, Customer, MAX_ENTRIES, MEMBER_TOTALS, MemberId, MemberTotals, Recorded,
 };
+use wmall_client::PlanError;
 
 use super::merchant::{SecretArgs, parse_member};
 use crate::cmd::chain::prelude::*;
@@ -51,24 +52,78 @@ fn read_numbers(file: &Path, has_references: bool) -> Outcome<BTreeSet<(String, 
         .collect()
 }
 
-/// Returns the card on which a sale was booked. Its id is public, so this needs no secret.
+/// Returns the card on which a sale was booked before the height `rotation`. Its id is public, so this needs no secret.
 async fn card_of_sale(
     chain: &ChainClient,
     merchant: &AccountId,
     reference: &str,
+    rotation: Option<u64>,
 ) -> Outcome<MemberId> {
-    match chain
-        .till_entry(merchant, reference)
-        .await?
-        .map(|sale| sale.customer)
-    {
-        Some(Customer::Member(id)) => Ok(id),
-        _ => Err(Failure::check(
-            "not_found",
-            format!("no sale to a member number has the reference {reference:?}"),
-        )
-        .hint("copy the reference from the customer's receipt; nothing was changed")),
+    let sale = chain.till_entry(merchant, reference).await?;
+    let Some(Recorded {
+        customer: Customer::Member(id),
+        transaction,
+        height,
+        ..
+    }) = sale
+    else {
+        let why = format!("no sale to a member number has the reference {reference:?}");
+        return Err(Failure::check("not_found", why)
+            .hint("copy the reference from the customer's receipt; nothing was changed"));
+    };
+
+    // A later sale's card already belongs to a number. The height of a predecessor's sale says nothing.
+    let is_later = rotation.is_some_and(|rotation| height > rotation)
+        && (chain.genesis().predecessor.is_none()
+            || chain
+                .receipt_in_block(transaction.into(), height)
+                .await
+                .is_ok());
+    if is_later {
+        let why = format!("the sale {reference:?} was booked after the secret was replaced");
+        return Err(
+            Failure::usage(why).hint("ask the customer for an older receipt; nothing was changed")
+        );
     }
+    Ok(id)
+}
+
+struct CardMove<'a> {
+    number: &'a str,
+    from: MemberId,
+    to: MemberId,
+}
+
+/// Sends one batch. If the ledger rejects it because of one card, the error names that member number.
+async fn move_cards(
+    chain: &ChainClient,
+    key: &KeyFile,
+    secret: &MemberSecret,
+    batch: &[CardMove<'_>],
+) -> Outcome {
+    let planner = chain.planner(key);
+    let action = |cards: &[CardMove<'_>]| {
+        let moves = cards.iter().map(|card| (card.from, card.to)).collect();
+        Act::Rekey {
+            fingerprint: secret.fingerprint(),
+            moves,
+        }
+        .body()
+    };
+
+    let mut rejection = match planner.run(action(batch)).await {
+        Err(PlanError::Rejected(rejection)) => rejection,
+        result => return Ok(result.map(drop)?),
+    };
+
+    planner.plan(action(&[])).await?;
+    for card in batch.chunks(1) {
+        if let Err(PlanError::Rejected(why)) = planner.plan(action(card)).await {
+            rejection.reason = format!("member number {:?}: {why}", card[0].number);
+            break;
+        }
+    }
+    Err(PlanError::Rejected(rejection).into())
 }
 
 pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateArgs) -> Outcome {
@@ -102,12 +157,21 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         return Err(Failure::usage("-O names the current secret").hint("choose a new file"));
     }
 
+    let query = serde_json::json!({ "rotation": key.account() });
+    let rotation = chain
+        .query_if_known::<Option<u64>>("points", query)
+        .await?
+        .flatten();
+    let rotation = rotation.filter(|_| new.fingerprint() == program.fingerprint);
+
     let mut moves = Vec::new();
     let mut owners = std::collections::BTreeMap::new();
     for (number, reference) in &numbers {
         let from = match (&old, reference) {
             (Some(old), _) => old.exact_member(number),
-            (None, Some(reference)) => card_of_sale(chain, &key.account(), reference).await?,
+            (None, Some(reference)) => {
+                card_of_sale(chain, &key.account(), reference, rotation).await?
+            }
             (None, None) => continue,
         };
 
@@ -121,7 +185,12 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
             ))
             .hint("check both receipts; nothing was changed"));
         }
-        moves.push((from, new.exact_member(number)));
+
+        moves.push(CardMove {
+            number,
+            from,
+            to: new.exact_member(number),
+        });
     }
 
     if !args.out.exists() {
@@ -131,16 +200,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         .chunks(MAX_ENTRIES)
         .chain(moves.is_empty().then_some(&[][..]))
     {
-        chain
-            .planner(&key)
-            .run(
-                Act::Rekey {
-                    fingerprint: new.fingerprint(),
-                    moves: batch.to_vec(),
-                }
-                .body(),
-            )
-            .await?;
+        move_cards(chain, &key, &new, batch).await?;
     }
 
     let listed = BTreeSet::from_iter(numbers.iter().map(|(number, _)| number));
@@ -151,7 +211,9 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     )
     .await?;
     if old.is_none() {
-        let rest = rest.map(|rest| format!(". {rest}. Keep all lines in one file, add a sale of each further customer, and run the same command again"));
+        let rest = rest.map(|rest| {
+            format!(". {rest}. Add a sale of each further customer, and run the command again")
+        });
         context.confirm(format!(
             "the cards of {} sales are under their numbers; pass {} as --member-secret from now on{}",
             moves.len(),
@@ -162,9 +224,9 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     }
     if let Some(why) = rest {
         return Err(Failure::check("not_found", why).hint(
-"the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
+            "the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
              during the command can also cause this",
-));
+        ));
     }
 
     context.confirm(format!(

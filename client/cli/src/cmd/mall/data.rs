@@ -2,8 +2,8 @@
 
 use wmall_client::ChainError;
 use wmall_data::{
-    Alert, BoughtTogether, CustomerScore, Destination, ExportError, Insights, Recent, Scope,
-    Segment, SegmentTotal,
+    Alert, BoughtTogether, CustomerScore, Destination, ExportError, ExportGap, GapKind, Insights,
+    Recent, Scope, Segment, SegmentTotal,
 };
 
 use super::catalogue::{offer, offers};
@@ -90,6 +90,24 @@ pub(crate) enum DataCommand {
     Report(ProviderCommand),
 }
 
+fn warning_of(gap: &ExportGap) -> String {
+    let last = gap
+        .last_height
+        .map_or("the last".into(), |height| height.to_string());
+    let blocks = format!(
+        "blocks {} to {last} of the earlier chain {}",
+        gap.first_height, gap.chain
+    );
+    let problem = match gap.kind {
+        GapKind::Undone => "the successor has undone the exported",
+        _ => "the export lacks",
+    };
+
+    format!(
+        "warning: {problem} {blocks}; see the table `gaps`, and count balances from `opening_balances`"
+    )
+}
+
 async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Outcome {
     let scope = match (args.account, args.shop) {
         (Some(account), _) => Scope::Account(id_of(account)?),
@@ -132,6 +150,10 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
             _ => Failure::check("not_found", failed.to_string())
                 .hint("try again; if this persists, start a new export"),
         })?;
+
+    for gap in &exported.gaps {
+        eprintln!("{}", warning_of(gap));
+    }
     context.format.print(&exported, |done| {
         let rows = done
             .rows

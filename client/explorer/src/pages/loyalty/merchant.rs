@@ -119,14 +119,12 @@ pub(crate) async fn overview(
 
 pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
     let program = program(visit, &merchant)?;
-    let all: Vec<Staff> = match visit
-        .query("members", json!({ "all_staff": merchant }))
-        .await
-    {
-        Ok(all) => all,
-        // A validator of an older release knows only this query.
-        Err(_) => visit.query("members", json!({ "staff": merchant })).await?,
+    let query = json!({ "all_staff": merchant });
+    let all: Vec<Staff> = match crate::names::query_if_known(&visit.rpc, "members", query).await? {
+        Some(all) => all,
+        None => visit.query("members", json!({ "staff": merchant })).await?,
     };
+
     let rows = all.iter().map(|staff| {
         let amount = |units| {
             if staff.right == Right::Till {

@@ -11,8 +11,8 @@ errors! {
         "the member does not have the role that this action needs",
         "ask the council to admit the member with that role (`wmall member admit`)";
     MemberNotActive = 802, "member_not_active",
-        "the council has suspended or revoked the member",
-        "ask the council to reinstate the member";
+        "the member has left, or the council has suspended or revoked it",
+        "`wmall member ls` shows its status; the council can resume it, or admit it again";
     NoRight = 803, "no_right",
         "only the merchant, or its staff with the necessary right, may do this",
         "sign with the merchant's key; `wmall member staff ls` shows the staff's rights";

@@ -15,6 +15,6 @@ errors! {
         "give the transaction that paid the bill";
     AbovePayment = 2303, "above_payment",
         "the refund is empty, or exceeds what is left of the payment",
-        "refund less, or leave out the amount to refund the rest",
+        "refund less; to refund the rest, give `wmall order refund` --all, or `wmall points refund-bill` no amount",
         { left: Part } => "a refund is above 0, and at most the {left} left of the payment";
 }

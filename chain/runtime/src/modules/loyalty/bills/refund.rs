@@ -91,15 +91,18 @@ pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund
         "a bill has no lines; give an amount",
     )?;
 
-    // The till screen refunds a payment by an award with this reference.
-    let credit = (bill.merchant, format!("credit:{}", payment.transaction));
-    require(
-        context,
-        context.get(&points::ENTRIES, &credit).is_none(),
-        "a till has refunded this bill in points",
-    )?;
-
     let before = context.get(&REFUNDED, bill).unwrap_or(0);
+    if before == 0 {
+        // A till refunds a payment by an award with this reference. Whichever refund comes first excludes the other.
+        let credit = (bill.merchant, format!("credit:{}", payment.transaction));
+        require(
+            context,
+            context.get(&points::ENTRIES, &credit).is_none(),
+            "a till has refunded this bill in points",
+        )?;
+        points::use_reference(context, &bill.merchant, credit.1, payer)?;
+    }
+
     let left = bill.units.saturating_sub(before);
     let units = refund.amount(left, left, |left| bill.show(left))?;
     context.put(&REFUNDED, bill, &add(before, units)?);

@@ -29,4 +29,7 @@ errors! {
     AlreadyClaimed = 907, "already_claimed",
         "another wallet has collected the points of this receipt, or the sale was refunded",
         "ask the shop about the receipt";
+    CardTaken = 908, "card_taken",
+        "the card has already moved to another member number under this secret",
+        "check the receipts of both numbers; correct a wrong move with `wmall points reverse --member` and `wmall points award`";
 }

@@ -5,8 +5,9 @@ use wmall_ledger::{AssetTerms, MAX_NAME};
 use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
-    CARDS, Card, Change, Customer, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED,
-    MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, Totals, program,
+    CARDS, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS,
+    MOVED, MOVED_UNDER, MemberId, MemberTotals, NAME, PENDING_UNITS, PROGRAMS, Program, ROTATIONS,
+    Recorded, Totals, predecessor_count, program,
 };
 use super::{entries, links};
 use crate::members::{self, Role};
@@ -15,11 +16,25 @@ use crate::modules::prelude::*;
 /// A request of another module about a merchant's points.
 #[derive(Encode, Decode)]
 pub(super) enum Request {
-    Issue { units: u64 },
-    Redeem { units: u64 },
-    Award { to: AccountId, units: u64 },
-    TakeBack { from: AccountId, units: u64 },
+    Issue {
+        units: u64,
+    },
+    Redeem {
+        units: u64,
+    },
+    Award {
+        to: AccountId,
+        units: u64,
+    },
+    TakeBack {
+        from: AccountId,
+        units: u64,
+    },
     Record(Entry),
+    UseReference {
+        reference: String,
+        customer: AccountId,
+    },
 }
 
 /// Issues points that the sender has bought. Only the exchange may call this.
@@ -90,6 +105,20 @@ pub(crate) fn record_for_contract(
     )
 }
 
+/// Uses up a merchant's reference, so that no till can record an entry with it. Only the mall may call this.
+pub(crate) fn use_reference(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    reference: String,
+    customer: AccountId,
+) -> Outcome {
+    let request = Request::UseReference {
+        reference,
+        customer,
+    };
+    call(context, POINTS_MODULE, &(merchant, request))
+}
+
 pub(super) fn serve(
     context: &mut Context<'_, '_>,
     caller: u16,
@@ -117,6 +146,23 @@ pub(super) fn serve(
         }
         (MALL_MODULE, Request::TakeBack { from, units }) => {
             reverse_purchase(context, merchant, Customer::Account(from), units)
+        }
+        (
+            MALL_MODULE,
+            Request::UseReference {
+                reference,
+                customer,
+            },
+        ) => {
+            let used = Recorded {
+                content: [0; 32],
+                transaction: context.id,
+                height: context.sequence.0,
+                customer: Customer::Account(customer),
+                reversible: None,
+            };
+            context.put(&ENTRIES, &(*merchant, reference), &used);
+            Ok(())
         }
         _ => Err(Fault::Forbidden.into()),
     }
@@ -248,9 +294,15 @@ pub(super) fn rekey(
     fingerprint: [u8; 32],
     moves: Vec<(MemberId, MemberId)>,
 ) -> Outcome {
+    let before = program(context, &context.sender)?;
+    if context.is_active(Rule::OneMovePerSecret) && before.fingerprint != fingerprint {
+        let rotation = (predecessor_count(&*context)?, context.sequence.0);
+        context.put(&ROTATIONS, &before.merchant, &rotation);
+    }
+
     let program = Program {
         fingerprint,
-        ..program(context, &context.sender)?
+        ..before
     };
     let asset = program.asset;
     require(
@@ -271,6 +323,14 @@ pub(super) fn rekey(
         if from == to {
             continue;
         }
+
+        if context.is_active(Rule::OneMovePerSecret) {
+            let is_taken = context.get(&MOVED_UNDER, &(asset, old)) == Some(fingerprint);
+            ensure(!is_taken, Error::CardTaken)?;
+            context.delete(&MOVED_UNDER, &(asset, old));
+            context.put(&MOVED_UNDER, &(asset, new), &fingerprint);
+        }
+
         let [from, to] = [from, to].map(|customer| customer.position(asset));
         if let Some(mut card) = context.get(&CARDS, &from) {
             let newer = context.get(&CARDS, &to).unwrap_or_default();

@@ -16,7 +16,7 @@ pub use self::entries::MAX_ENTRIES;
 use self::error::Error;
 use self::execute::create;
 pub(crate) use self::execute::{
-    award_purchase, issue_bought, record_for_contract, redeem_for_bill, take_back,
+    award_purchase, issue_bought, record_for_contract, redeem_for_bill, take_back, use_reference,
 };
 use self::query::Query;
 pub(crate) use self::state::program;

@@ -2,7 +2,7 @@
 
 use super::state::{
     CARDS, Card, Customer, ENTRIES, LINKS, MERCHANTS, MOVED, MemberId, PENDING_UNITS, PROGRAMS,
-    Program, Recorded,
+    Program, ROTATIONS, Recorded, predecessor_count,
 };
 use crate::modules::prelude::*;
 
@@ -28,6 +28,8 @@ pub(crate) enum Query {
         merchant: AccountId,
         account: AccountId,
     },
+    /// The height at which a merchant last replaced its member secret under protocol 5, or 0 if that was on a predecessor.
+    Rotation(AccountId),
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -40,6 +42,7 @@ pub(crate) enum Response {
     Entry(Option<Recorded>),
     Pending(#[serde(with = "Decimal")] u64),
     Link(Option<MemberId>),
+    Rotation(Option<u64>),
 }
 
 impl ModuleQuery for Query {
@@ -53,6 +56,7 @@ impl ModuleQuery for Query {
                 ..
             }
             | Self::Pending { account, .. }
+            | Self::Rotation(account)
             | Self::Link {
                 merchant: account, ..
             }
@@ -83,6 +87,11 @@ impl ModuleQuery for Query {
                     .get(&CARDS, &customer.position(asset))?
                     .unwrap_or_default(),
             ),
+            Self::Rotation(merchant) => {
+                let current = predecessor_count(&state)?;
+                let height = |(chain, height)| if chain == current { height } else { 0 };
+                Response::Rotation(state.get(&ROTATIONS, &merchant)?.map(height))
+            }
             Self::Link { merchant, account } => Response::Link(link(state, &merchant, account)?),
             Self::Entry {
                 merchant,

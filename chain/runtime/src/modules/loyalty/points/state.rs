@@ -270,6 +270,17 @@ pub(super) const PENDING: Table<(AccountId, String), u64> = Table::new(POINTS_MO
 pub const PENDING_UNITS: Table<Position, u64> = Table::new(POINTS_MODULE, "pending-units");
 /// The id that a member number has under the next secret.
 pub(super) const MOVED: Table<(AssetId, MemberId), MemberId> = Table::new(POINTS_MODULE, "moved");
+/// The fingerprint of the secret under which a card has moved to this id. Needs protocol 5.
+pub(super) const MOVED_UNDER: Table<(AssetId, MemberId), [u8; 32]> =
+    Table::new(POINTS_MODULE, "moved-under");
+/// When each merchant last replaced its secret: the number of the chain's predecessors, and the height. Needs protocol 5.
+pub(super) const ROTATIONS: Table<AccountId, (u64, u64)> = Table::new(POINTS_MODULE, "rotations");
+
+/// Returns the number of the chain's predecessors. Heights start again after each.
+pub(super) fn predecessor_count(state: &impl Source) -> Read<u64> {
+    let all = state.entry(&wmall_ledger::PREDECESSORS, &())?;
+    Ok(all.map_or(0, |all| all.len() as u64))
+}
 
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct Totals {

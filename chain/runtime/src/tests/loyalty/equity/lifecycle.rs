@@ -1,9 +1,12 @@
 //! A model of the parties' lives on a restricted chain: valid actions, among them a thief's, between
-//! key rotations, freezes, recoveries, departures, an upgrade and successors.
+//! key rotations, freezes, recoveries, departures, an upgrade, the handover and successors.
 
 mod actions;
+mod bridges;
 mod checks;
+mod handover;
 mod incidents;
+mod notes;
 
 use std::collections::BTreeSet;
 
@@ -26,7 +29,7 @@ const GATEWAYS: [u8; 2] = [GATEWAY, SECOND_GATEWAY];
 const MEMBERS: [u8; 4] = [TEA, NOODLE, GATEWAY, SECOND_GATEWAY];
 const PARTIES: [u8; 7] = [TEA, NOODLE, GATEWAY, SECOND_GATEWAY, ALICE, BOB, ACCOMPLICE];
 const FEE_ASSET: AssetId = AssetId(0);
-const STEPS: usize = 1500;
+const STEPS: usize = 1800;
 /// How often each kind of action and of incident must succeed in a run.
 const MIN_SUCCESSES: usize = 3;
 
@@ -68,6 +71,8 @@ struct World {
     /// Each merchant's prices, with the time until which they were in force.
     prices: Vec<(u8, u64, u64)>,
     last_reference: u64,
+    /// The opening of each hidden note, by its commitment.
+    notes: BTreeMap<[u8; 32], wmall_proofs::amount::Opening>,
     /// Each party's POINT when the chain began, and all receipts since.
     openings: BTreeMap<u8, Holding>,
     history: Vec<(Time, Option<Transaction>, Receipt)>,
@@ -80,6 +85,10 @@ fn first_chain() -> Chain {
     for (name, value) in [
         ("ledger.restricted", 1),
         ("recovery.delay_s", 60),
+        ("gov.voting_s", 10),
+        ("gov.delay_s", 0),
+        ("gov.roll_call_s", 86_400),
+        ("gov.stake", 100 * ONE_WMALL),
         ("mall.ad_income", 1),
         ("mall.ad_period_s", 86_400),
     ] {
@@ -119,6 +128,8 @@ fn first_chain() -> Chain {
         .body(),
     );
     chain.ok(TEA, deploy_promotion());
+    notes::enable(&mut chain);
+    bridges::connect(&mut chain);
 
     chain
 }
@@ -141,6 +152,7 @@ impl World {
             paid_bills: Vec::new(),
             prices: Vec::new(),
             last_reference: 0,
+            notes: BTreeMap::new(),
             openings: BTreeMap::new(),
             history: Vec::new(),
             successes: BTreeMap::new(),
@@ -155,7 +167,11 @@ impl World {
     }
 
     fn charge_fees(&mut self) {
-        for who in PARTIES.into_iter().chain([ARBITER, TILL, FINANCE]) {
+        let others = [ARBITER, TILL, FINANCE]
+            .into_iter()
+            .chain(SEATS)
+            .chain(super::protocol_4::bridge::HONEST);
+        for who in PARTIES.into_iter().chain(others) {
             self.must(
                 0,
                 Act::Issue {
@@ -255,9 +271,15 @@ impl World {
     }
 
     fn send(&mut self, who: u8, body: Body) -> String {
+        if who == COUNCIL && self.is_handed_over() {
+            return self.resolve(body);
+        }
+
         let mut sent = self.chain.by(who, body);
-        if let Some(key) = self.keys.get(&who) {
-            sent = signed(sent.unsigned, &[*key]);
+        if who != COUNCIL {
+            sent.unsigned.max_fee = 1 << 20;
+            self.prove(&mut sent.unsigned);
+            sent = signed(sent.unsigned, &[*self.keys.get(&who).unwrap_or(&who)]);
         }
         self.run(Some(sent))
     }
@@ -288,6 +310,11 @@ impl World {
             if step == STEPS / 5 {
                 self.upgrade();
             }
+            // Protocol 4 fails some of the decisions, which the model would take for failed timers.
+            if step == STEPS / 2 && self.last_protocol > 4 {
+                self.must(COUNCIL, Gov::HandOver.body());
+            }
+
             match self.below(20) {
                 0 | 1 => self.incident(),
                 2 => {

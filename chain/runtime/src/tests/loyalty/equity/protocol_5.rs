@@ -318,3 +318,28 @@ fn later_action_is_unknown_under_an_earlier_protocol() {
         [false, true]
     );
 }
+
+#[test]
+fn card_moves_once_for_each_secret() {
+    let mut chain = latest();
+    let rekey = |secret, old, new| {
+        let moves = vec![(MemberId([old; 16]), MemberId([new; 16]))];
+        Points::Rekey {
+            fingerprint: [secret; 32],
+            moves,
+        }
+        .body()
+    };
+    chain.ok(TEA, award(TEA, "sale", number(1), 100));
+
+    (0..2).for_each(|_| chain.ok(TEA, rekey(7, 1, 2)));
+    for old in [1, 2] {
+        chain.fails(TEA, rekey(7, old, 3), "card_taken");
+    }
+
+    chain.ok(TEA, rekey(8, 1, 4));
+    assert_eq!(
+        [2, 3, 4].map(|id| chain.card(TEA, number(id)).balance),
+        [0, 0, 100]
+    );
+}

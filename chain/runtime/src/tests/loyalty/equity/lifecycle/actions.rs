@@ -19,7 +19,7 @@ pub(super) struct Deed {
     duty_among: Option<Vec<u8>>,
 }
 
-fn by(sender: u8, body: Body) -> Option<Deed> {
+pub(super) fn by(sender: u8, body: Body) -> Option<Deed> {
     Some(Deed {
         sender,
         body,
@@ -27,7 +27,7 @@ fn by(sender: u8, body: Body) -> Option<Deed> {
     })
 }
 
-fn duty(sender: u8, body: Body, others: &[AccountId]) -> Option<Deed> {
+pub(super) fn duty(sender: u8, body: Body, others: &[AccountId]) -> Option<Deed> {
     Some(Deed {
         sender,
         body,
@@ -43,7 +43,7 @@ pub(super) fn party(id: &AccountId) -> u8 {
 }
 
 /// Builds an action, for the given party if the state leaves a choice.
-type Build = fn(&mut World, u8) -> Option<Deed>;
+pub(super) type Build = fn(&mut World, u8) -> Option<Deed>;
 
 pub(super) const KINDS: &[(&str, Build)] = &[
     ("transfer", |world, who| {
@@ -255,6 +255,23 @@ pub(super) const KINDS: &[(&str, Build)] = &[
             send(call(1, "fund", &[], 100), 80_000, ""),
         )
     }),
+    ("shield", World::shield),
+    ("pay hidden", World::pay_hidden),
+    ("unshield", World::unshield),
+    ("send to channel", World::send_to_channel),
+    ("deliver to channel", |world, _| {
+        world.settle_with_channel(true)
+    }),
+    ("refund from channel", |world, _| {
+        world.settle_with_channel(false)
+    }),
+    ("return from channel", World::return_from_channel),
+    ("send to EVM", World::send_to_evm),
+    ("mint on EVM", World::mint_on_evm),
+    ("expire on EVM", World::expire_on_evm),
+    ("burn on EVM", World::burn_on_evm),
+    ("propose", World::propose_text),
+    ("stand", World::stand),
     ("close position", |world, who| {
         let actions = Vec::from_iter(
             world
@@ -450,11 +467,19 @@ impl World {
             let successes =
                 |(kind, _): &(&str, Build)| self.successes.get(kind).copied().unwrap_or(0);
             let (kind, build) = match drawn.into_iter().min_by_key(successes).unwrap() {
-                // Many kinds use up an order, a hold or a withdrawal.
+                // Many kinds use up an order, a hold, a withdrawal, a transfer or a note.
                 _ if self.below(3) == 0 => {
                     let preparation = self
                         .pick(&[
-                            "order", "accept", "ship", "receive", "return", "hold", "withdraw",
+                            "order",
+                            "accept",
+                            "ship",
+                            "receive",
+                            "return",
+                            "hold",
+                            "withdraw",
+                            "send to channel",
+                            "shield",
                         ])
                         .unwrap();
                     *KINDS.iter().find(|(kind, _)| *kind == preparation).unwrap()

@@ -1,6 +1,6 @@
 //! What must hold after each block, when a member leaves, and at the end.
 
-use super::actions::party;
+use super::actions::{Build, party};
 use super::*;
 use crate::Statement;
 use crate::bills::Act as Bills;
@@ -13,11 +13,15 @@ type Holdings = BTreeMap<(u8, AssetId), u64>;
 impl World {
     /// Returns a party's balance, with all that the modules hold for it.
     fn wealth(&self, who: u8, asset: AssetId) -> u64 {
-        let held = self
-            .positions(who)
-            .into_iter()
-            .filter(|position| position.asset == asset && !position.is_debt);
-        self.chain.has(who, asset) + held.map(|position| position.units).sum::<u64>()
+        let held = self.positions(who).into_iter().filter(|position| {
+            position.asset == asset && !position.is_debt && !position.is_incoming
+        });
+        let visible = self.chain.has(who, asset) + held.map(|position| position.units).sum::<u64>();
+
+        match asset {
+            POINT => visible + self.hidden_units(who) - self.units_sent_to_channel(who),
+            _ => visible,
+        }
     }
 
     pub(super) fn frozen_holdings(&self) -> Holdings {
@@ -233,6 +237,23 @@ impl World {
         }
     }
 
+    /// Ends the positions that need a secret, a relay or the bridge's signers.
+    fn bring_money_back(&mut self) {
+        let steps: [Build; 5] = [
+            Self::unshield,
+            |world, _| world.settle_with_channel(false),
+            Self::return_from_channel,
+            Self::expire_on_evm,
+            Self::burn_on_evm,
+        ];
+        for step in steps {
+            for _ in 0..STEPS {
+                let Some(deed) = step(self, ALICE) else { break };
+                self.must(deed.sender, deed.body);
+            }
+        }
+    }
+
     fn sell_all_points(&mut self) {
         for merchant in MERCHANTS {
             let owed = self.value_of_points(merchant, self.price(merchant));
@@ -262,6 +283,7 @@ impl World {
         for who in MEMBERS {
             self.admit_again(who);
         }
+        self.bring_money_back();
         for _ in 0..5 {
             self.close_positions();
             self.pass(15 * DAY);

@@ -101,6 +101,7 @@ impl World {
             self.schedule(who, POINT, 5000),
             self.withdrawal(30_000),
             self.budget(),
+            self.send_to_evm(who)?.body,
             place(terms(Side::Sell, 100, 5000)),
         ];
         for body in thefts {
@@ -304,6 +305,10 @@ impl World {
         self.chain.succeed(20..24);
         assert_eq!(PARTIES.map(|who| self.chain.positions(who)), before);
         self.open_statements();
+
+        if self.chain.bridge().is_halted {
+            self.must(COUNCIL, crate::evm::Act::Halt { is_halted: false }.body());
+        }
         Some(())
     }
 }

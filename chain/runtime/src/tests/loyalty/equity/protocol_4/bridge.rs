@@ -10,16 +10,16 @@ use crate::evm::{
     problems,
 };
 
-const TOKEN: Token = Token {
+pub(in crate::tests::loyalty::equity) const TOKEN: Token = Token {
     evm_chain: 1,
     address: EvmAddress([9; 20]),
     deployment: [0; 32],
 };
-const HONEST: [u8; 3] = [50, 51, 52];
+pub(in crate::tests::loyalty::equity) const HONEST: [u8; 3] = [50, 51, 52];
 const LIAR: u8 = 53;
 const LIMIT: u64 = 100;
 
-fn mandate(number: u64, signers: &[u8]) -> Mandate {
+pub(in crate::tests::loyalty::equity) fn mandate(number: u64, signers: &[u8]) -> Mandate {
     let signers = signers.iter().map(|who| Signatory {
         account: account(*who),
         address: EvmAddress([*who; 20]),
@@ -32,7 +32,7 @@ fn mandate(number: u64, signers: &[u8]) -> Mandate {
     }
 }
 
-fn appoint(mandate: Mandate) -> Body {
+pub(in crate::tests::loyalty::equity) fn appoint(mandate: Mandate) -> Body {
     Evm::Appoint {
         token: TOKEN,
         mandate,
@@ -50,7 +50,10 @@ fn send(units: u64) -> Body {
     .body()
 }
 
-fn expired(transfer: TransactionId, time_s: u64) -> Attestation {
+pub(in crate::tests::loyalty::equity) fn expired(
+    transfer: TransactionId,
+    time_s: u64,
+) -> Attestation {
     Expired {
         transfer,
         block: time_s,
@@ -92,7 +95,7 @@ impl Chain {
             .for_each(|who| self.ok(*who, Evm::Attest(all.into()).body()));
     }
 
-    fn bridge(&self) -> Bridge {
+    pub(in crate::tests::loyalty::equity) fn bridge(&self) -> Bridge {
         Reader(&self.state).get(&BRIDGE, &()).unwrap().unwrap()
     }
 

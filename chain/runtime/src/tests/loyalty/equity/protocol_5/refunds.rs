@@ -258,3 +258,74 @@ fn refund_takes_nothing_from_the_buyer_or_the_stock() {
     chain.fails(TEA, refund(2, of_lines(&[("mug", 1)])), "wrong_state");
     assert_eq!(chain.stock("mug").sold, 2);
 }
+
+#[test]
+fn bill_is_refunded_by_a_till_or_by_the_ledger_but_not_both() {
+    for is_till_first in [true, false] {
+        let mut chain = latest();
+        let bill = Bill {
+            merchant: account(TEA),
+            reference: "table 4".into(),
+            units: 100,
+            in_points: false,
+        };
+        chain.ok(
+            ALICE,
+            Bills::Pay {
+                bill: bill.clone(),
+                convert: Vec::new(),
+                until_ms: u64::MAX,
+            }
+            .body(),
+        );
+
+        let payment = Reader(&chain.state)
+            .get(&crate::bills::PAYMENTS, &bill)
+            .unwrap()
+            .unwrap();
+        let credit = award(
+            TEA,
+            &format!("credit:{}", payment.transaction),
+            wallet(ALICE),
+            1,
+        );
+        let give_back = Mall::RefundBill {
+            bill,
+            refund: of_amount(30),
+        }
+        .body();
+
+        if is_till_first {
+            chain.ok(TILL, credit);
+            chain.fails(TEA, give_back, "out_of_bounds");
+        } else {
+            chain.ok(TEA, give_back);
+            chain.fails(TILL, credit, "entry_conflict");
+        }
+    }
+}
+
+#[test]
+fn seller_sees_its_open_orders_and_unstakes_after_them() {
+    let mut chain = latest();
+    let listed = |chain: &Chain| {
+        let all = chain.positions(TEA).positions;
+        let incoming = Vec::from_iter(
+            all.iter()
+                .filter(|one| one.is_incoming)
+                .map(|one| one.units),
+        );
+        let mut actions = all.iter().flat_map(|one| &one.action);
+        (
+            incoming,
+            actions.any(|action| action.body() == Mall::Unstake.body()),
+        )
+    };
+
+    chain.ok(ALICE, order(purchase(&[("mug", 2)])));
+    assert_eq!(listed(&chain), (vec![20_000], false));
+
+    chain.ok(ALICE, step(1, Step::Cancel));
+    assert_eq!(listed(&chain), (vec![], true));
+    chain.ok(TEA, Mall::Unstake.body());
+}

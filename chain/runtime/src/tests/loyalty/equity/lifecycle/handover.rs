@@ -1,0 +1,44 @@
+//! The council's handover, after which each of its decisions needs a proposal.
+
+use super::actions::{Deed, by};
+use super::*;
+
+impl World {
+    pub(super) fn is_handed_over(&self) -> bool {
+        self.state()
+            .get(&crate::wmall::HANDED_OVER, &())
+            .unwrap()
+            .is_some()
+    }
+
+    /// Has the seats vote for a decision. Returns "ok" if it was executed.
+    pub(super) fn resolve(&mut self, decision: Body) -> String {
+        let result = self.send(SEATS[0], propose(Electorate::Seats, vec![decision]));
+        if result != "ok" {
+            return result;
+        }
+
+        let id = self.chain.association().proposals;
+        for seat in &SEATS[..3] {
+            self.must(*seat, vote(id, true));
+        }
+        let due_ms = self.chain.proposal(id).due_ms;
+        self.pass(due_ms.saturating_sub(self.chain.time()) + 1);
+
+        match self.chain.proposal(id).stage {
+            Stage::Executed => "ok".into(),
+            stage => format!("{stage:?}"),
+        }
+    }
+
+    /// Nobody votes on this proposal, so its deposit is at stake.
+    pub(super) fn propose_text(&mut self, who: u8) -> Option<Deed> {
+        (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
+        by(who, propose(Electorate::Weight, Vec::new()))
+    }
+
+    pub(super) fn stand(&mut self, who: u8) -> Option<Deed> {
+        (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
+        by(who, Gov::Stand(self.chain.node(who, 200 + who)).body())
+    }
+}

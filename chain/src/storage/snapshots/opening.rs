@@ -1,0 +1,161 @@
+//! Reads the balances with which a successor chain began, from the predecessor's snapshot.
+
+use std::sync::OnceLock;
+
+use wmall_chain_api::{Bytes, Hex, InheritedBalanceView, InheritedBalancesView};
+use wmall_chain_runtime::{Sections, launch};
+use wmall_ledger::{
+    Account, AccountId, AssetId, Checkpoint, Genesis, Key, State, StateError, WithWrites, Writes,
+    account_key, decode, holding_key, is_reserved,
+};
+
+use super::succeed::Inherited;
+
+/// The most state entries that one page of balances reads.
+const PAGE_ENTRIES: usize = 10_000;
+
+/// The state of a successor before its first block.
+pub(crate) struct OpeningState {
+    inherited: Inherited,
+    genesis: Genesis,
+    sections: Sections,
+    /// What the genesis changes. It is computed on first use.
+    writes: OnceLock<Writes>,
+}
+
+impl OpeningState {
+    pub(crate) fn new(inherited: Inherited, genesis: Genesis, sections: Sections) -> Self {
+        Self {
+            inherited,
+            genesis,
+            sections,
+            writes: OnceLock::new(),
+        }
+    }
+
+    fn writes(&self) -> Result<&Writes, StateError> {
+        if let Some(writes) = self.writes.get() {
+            return Ok(writes);
+        }
+
+        let writes = launch(&self.genesis, &self.sections, &self.inherited)
+            .map_err(|why| StateError(why.to_string()))?;
+        Ok(self.writes.get_or_init(|| writes))
+    }
+
+    /// Returns the predecessor's checkpoint that the genesis names.
+    pub(crate) fn checkpoint(&self) -> &Checkpoint {
+        self.inherited.checkpoint()
+    }
+
+    /// Returns a page of all accounts' balances.
+    pub(crate) fn balances(&self, from: Key) -> Result<InheritedBalancesView, StateError> {
+        balances(
+            &WithWrites(&self.inherited, self.writes()?),
+            from,
+            PAGE_ENTRIES,
+        )
+    }
+
+    /// Returns an account's encoded holdings: that of `asset`, or up to `max` of all.
+    pub(crate) fn holdings(
+        &self,
+        account: &AccountId,
+        asset: Option<AssetId>,
+        max: usize,
+    ) -> Result<Vec<Vec<u8>>, StateError> {
+        let mut keys = [account_key(account); 2];
+        match asset {
+            Some(asset) => keys = [holding_key(account, asset); 2],
+            None => keys[1][16..].fill(u8::MAX),
+        }
+
+        let entries =
+            WithWrites(&self.inherited, self.writes()?).entries(keys[0]..=keys[1], max + 1)?;
+        let holdings = entries
+            .into_iter()
+            .filter(|(key, _)| *key != account_key(account));
+        Ok(holdings.map(|(_, holding)| holding).take(max).collect())
+    }
+}
+
+/// Returns the balances among the `max` entries of a state that start at `from`.
+fn balances(state: &dyn State, from: Key, max: usize) -> Result<InheritedBalancesView, StateError> {
+    let mut entries = state.entries(from..=[u8::MAX; 32], max + 1)?;
+    let mut page = InheritedBalancesView::default();
+    page.next = entries.get(max).map(|(key, _)| Hex(*key));
+    entries.truncate(max);
+    entries.retain(|(key, _)| !is_reserved(&AccountId(*key)));
+
+    // An account's record comes before its holdings, so the first one may be on the previous page.
+    let mut record = match is_reserved(&AccountId(from)) {
+        true => None,
+        false => state.get(&account_key(&AccountId(from)))?,
+    };
+
+    for (key, value) in entries {
+        let half_id = account_key(&AccountId(key));
+        if key == half_id {
+            record = Some(value);
+            continue;
+        }
+
+        let known = record
+            .as_deref()
+            .and_then(|bytes| decode::<Account>(bytes).ok());
+        let id = known
+            .map(|account| *account.id())
+            .filter(|id| account_key(id) == half_id);
+        page.balances.push(InheritedBalanceView {
+            account: Hex(id.map_or(half_id, |id| id.0)),
+            holding: Bytes(value),
+        });
+    }
+    Ok(page)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use wmall_ledger::{asset_key, encode};
+
+    use super::*;
+
+    #[test]
+    fn pages_of_any_size_list_each_balance_once() {
+        let sender = Account::new([1; 32]);
+        let recipient = AccountId([2; 32]);
+        let state = BTreeMap::from([
+            (account_key(sender.id()), encode(&sender)),
+            (holding_key(sender.id(), AssetId(0)), vec![1]),
+            (holding_key(sender.id(), AssetId(1)), vec![2]),
+            (holding_key(&recipient, AssetId(0)), vec![3]),
+            (asset_key(AssetId(0)), vec![4]),
+        ]);
+
+        for max in 1..7 {
+            let mut found = Vec::new();
+            let mut next = Some(Hex([0; 32]));
+            while let Some(from) = next {
+                let page = balances(&state, from.0, max).unwrap();
+                found.extend(
+                    page.balances
+                        .iter()
+                        .map(|one| (one.holding.0[0], one.account.0)),
+                );
+                next = page.next;
+            }
+
+            found.sort_unstable();
+            assert_eq!(
+                found,
+                [
+                    (1, sender.id().0),
+                    (2, sender.id().0),
+                    (3, account_key(&recipient))
+                ]
+            );
+        }
+    }
+}

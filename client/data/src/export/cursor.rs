@@ -1,0 +1,151 @@
+//! The file `export.json`, which records what an export contains.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use wmall_chain_api::Hex;
+use wmall_ledger::AccountId;
+use wmall_proto::rpc::Condition;
+
+use super::destination::Destination;
+use super::error::ExportError;
+use super::gaps::ExportGap;
+use super::source::{Mark, Source};
+
+const CURSOR: &str = "export.json";
+
+/// Whose events are exported. The validators apply the role of the client's token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Scope {
+    /// An account's history, and the closed orders of its shop.
+    Account(AccountId),
+    /// All blocks, and the closed orders of all shops. It needs an auditor's token.
+    Everything,
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    /// All rows before this mark are written.
+    pub(super) done: Mark,
+    /// The end of the part that is being written, and its number of rows.
+    pub(super) writing: Option<(Mark, u64)>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Cursor {
+    format: u32,
+    pub(super) chain: Hex,
+    pub(super) scope: Scope,
+    pub(super) sources: BTreeMap<String, Progress>,
+    /// Number of successor chains onto which the export has continued. Heights start again on each.
+    #[serde(default)]
+    pub(super) successions: u32,
+    /// Whether the balances that the chain has inherited are written.
+    #[serde(default)]
+    pub(super) has_opening: bool,
+    /// The gaps that no complete run has reported yet.
+    #[serde(default)]
+    pub(super) gaps: Vec<ExportGap>,
+    #[serde(skip)]
+    condition: Condition,
+}
+
+impl Cursor {
+    /// Opens the cursor of the chain `lineage[0]`, or of one of its predecessors.
+    pub(super) async fn open(
+        to: &Destination,
+        lineage: &[[u8; 32]],
+        scope: Scope,
+    ) -> Result<Self, ExportError> {
+        let chain = Hex(lineage[0]);
+        let (bytes, condition) = to.read(CURSOR).await?;
+        let found = match bytes {
+            Some(bytes) => Some(Self {
+                condition,
+                ..serde_json::from_slice(&bytes).map_err(|_| ExportError::Damaged)?
+            }),
+            None => to.is_empty().await?.then(|| Self {
+                format: 1,
+                chain,
+                scope,
+                sources: BTreeMap::new(),
+                successions: 0,
+                has_opening: false,
+                gaps: Vec::new(),
+                condition,
+            }),
+        };
+
+        found
+            .filter(|cursor| {
+                cursor.format == 1 && cursor.scope == scope && lineage.contains(&cursor.chain.0)
+            })
+            .ok_or(ExportError::Foreign)
+    }
+
+    /// Returns the name of a source's progress and files.
+    pub(super) fn name_of(&self, source: &Source) -> String {
+        match source {
+            Source::Blocks | Source::History(..) if self.successions > 0 => {
+                format!("{}.{}", source.name(), self.successions)
+            }
+            _ => source.name(),
+        }
+    }
+
+    /// Returns the last block of which the export has all transactions, and the last of which it may have any.
+    pub(super) fn heights(&self, sources: &[Source]) -> (u64, u64) {
+        let by_height = sources
+            .iter()
+            .filter(|source| !matches!(source, Source::Sales(_)));
+        let progress = by_height.map(|source| {
+            self.sources
+                .get(&self.name_of(source))
+                .copied()
+                .unwrap_or_default()
+        });
+
+        let complete = progress.clone().map(|one| one.done[0].saturating_sub(1));
+        let begun = progress.map(|one| {
+            let [height, index] = one.writing.map_or(one.done, |(end, _)| end);
+            height.saturating_sub((index == 0).into())
+        });
+        (complete.min().unwrap_or(0), begun.max().unwrap_or(0))
+    }
+
+    /// Continues the export on a successor of its chain.
+    pub(super) fn succeed(&mut self, chain: Hex) {
+        self.chain = chain;
+        self.successions += 1;
+        self.has_opening = false;
+
+        // The successor may lack rows of an unfinished part, so the part is planned again.
+        for progress in self.sources.values_mut() {
+            progress.writing = None;
+        }
+    }
+
+    pub(super) async fn save(
+        &mut self,
+        to: &Destination,
+        source: &Source,
+        progress: Progress,
+    ) -> Result<(), ExportError> {
+        self.sources.insert(self.name_of(source), progress);
+        self.write(to).await
+    }
+
+    pub(super) async fn write(&mut self, to: &Destination) -> Result<(), ExportError> {
+        self.condition = to
+            .write(
+                CURSOR,
+                format!("{:#}\n", json!(self)).as_bytes(),
+                self.condition,
+            )
+            .await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,56 @@
+//! Where the export of a chain does not end at the block from which its successor starts.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use wmall_chain_api::Hex;
+
+/// How an export differs from the history that a successor has inherited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum GapKind {
+    /// The export has not read these blocks.
+    Missing,
+    /// The export has read these blocks, but the successor starts before them.
+    Undone,
+}
+
+/// Blocks of an earlier chain in which an export and the successor differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ExportGap {
+    /// The earlier chain's id.
+    pub chain: Hex,
+    /// How they differ.
+    pub kind: GapKind,
+    /// The first block.
+    pub first_height: u64,
+    /// The last block. It is known only for the direct predecessor.
+    pub last_height: Option<u64>,
+}
+
+/// Compares an export's last complete and last begun block with the last block that was inherited from the chain.
+pub(super) fn gaps_of(
+    chain: Hex,
+    (complete, begun): (u64, u64),
+    inherited: Option<u64>,
+) -> Vec<ExportGap> {
+    let mut gaps = Vec::new();
+    if inherited.is_none_or(|last| complete < last) {
+        gaps.push(ExportGap {
+            chain,
+            kind: GapKind::Missing,
+            first_height: complete + 1,
+            last_height: inherited,
+        });
+    }
+    if let Some(last) = inherited.filter(|last| begun > *last) {
+        gaps.push(ExportGap {
+            chain,
+            kind: GapKind::Undone,
+            first_height: last + 1,
+            last_height: Some(begun),
+        });
+    }
+    gaps
+}

@@ -1,0 +1,172 @@
+//! What users keep when a restricted chain is replaced by a successor.
+
+use serde_json::json;
+
+use super::assets::{User, assert_says};
+use super::commerce::Scene;
+use super::points::words;
+use super::sdk::Installed;
+use super::*;
+
+/// Replaces the chain by one that starts from the first validator's snapshot.
+fn found_successor(cluster: &Cluster, operator: &User) {
+    let run = |args: &[&str]| {
+        let output = wmall(args);
+        assert!(output.status.success(), "{args:?}: {output:?}");
+    };
+    let text = |path: PathBuf| path.display().to_string();
+    let genesis = text(cluster.folder().join("genesis"));
+    let next = cluster.path("next");
+    VALIDATORS
+        .iter()
+        .for_each(|validator| cluster.devnet("stop", validator, &[]));
+    let snapshots = text(home(cluster, VALIDATORS[0]).join("data/snapshots"));
+    run(&words(&format!(
+        "chain genesis new --dir {next} --successor-of {genesis} --snapshots {snapshots} --council {}",
+        operator.public_key
+    )));
+    std::fs::remove_dir_all(&genesis).unwrap();
+    for validator in VALIDATORS {
+        let path = cluster.node_config(validator);
+        let key = home(cluster, validator).join("validator.key");
+        let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+        config.remove("archive");
+        std::fs::write(&path, config.to_string()).unwrap();
+        std::fs::remove_dir_all(home(cluster, validator).join("data")).unwrap();
+        std::fs::remove_file(&key).unwrap();
+        run(&["--config", &text(path), "validator", "init"]);
+        run(&words(&format!(
+            "chain genesis add --dir {next} --key {} --address {}",
+            text(key),
+            config["listen"].as_str().unwrap()
+        )));
+    }
+    std::fs::rename(&next, &genesis).unwrap();
+    VALIDATORS
+        .iter()
+        .for_each(|validator| cluster.devnet("start", validator, &[]));
+    wait_for(cluster, "the successor runs", is_active);
+
+    cluster.devnet("stop", "explorer-1", &[]);
+    cluster.devnet("start", "explorer-1", &[]);
+}
+
+fn rows(cluster: &Cluster, table: &str) -> Vec<Value> {
+    let files = wmall_tests::fixture::files_below(Path::new(&cluster.path(table)));
+    let text = String::from_iter(
+        files
+            .iter()
+            .map(|file| std::fs::read_to_string(file).unwrap()),
+    );
+    text.lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
+}
+
+#[test]
+#[ignore = "test-all: needs Python and Node.js"]
+fn statements_timers_and_exports_survive_a_successor() {
+    let scene = Scene::new();
+    let Scene {
+        cluster,
+        shop,
+        alice,
+        ..
+    } = &scene;
+    let operator = User::operator(cluster);
+    let idle = User::new(cluster, "idle");
+    let pay = |options: &str| {
+        shop.sends(
+            cluster,
+            &words(&format!(
+                "chain transfer {} --asset POINT {options}",
+                idle.address
+            )),
+        )
+    };
+    let export_shop = || {
+        scene.gets(
+            shop,
+            &format!("data export --shop TEA --dir {}", cluster.path("shop")),
+        )
+    };
+    let export_all = || cluster.json(&["data", "export", "--all", "--dir", &cluster.path("all")]);
+    let packages = Installed::new(cluster);
+    let script = |commands: &str| packages.shell(&format!("{}; {commands}", scene.variables()));
+
+    // The shop's export ends before the snapshot, and the auditor's after it.
+    script("node successor.mjs before");
+    let exported = export_shop()["height"].as_u64().unwrap();
+    pay("--amount 3");
+    let scheduled = pay("--amount 200 --after 30days");
+    let inherited = shop.balance(cluster, 1);
+    let config = cluster.node_config(VALIDATORS[0]).display().to_string();
+    assert!(
+        wmall(&["--config", &config, "validator", "snapshot"])
+            .status
+            .success()
+    );
+    let undone = pay("--amount 1")["height"].as_u64();
+    wait_until("the export has the last payment", LONG, || {
+        export_all()["height"].as_u64() >= undone
+    });
+
+    found_successor(cluster, &operator);
+    operator.sends(cluster, &["chain", "transfer", &shop.address, "1"]);
+    let cancelled = shop.sends(
+        cluster,
+        &["chain", "cancel", scheduled["id"].as_str().unwrap()],
+    );
+    wait_for(cluster, "all have the cancellation", |v| {
+        v["final_height"].as_u64() >= cancelled["height"].as_u64()
+    });
+
+    let statement = scene.gets(
+        shop,
+        &format!("chain statement {} --asset POINT", shop.address),
+    );
+    assert_eq!(statement["opening_text"], inherited.to_string());
+    assert_eq!(statement["changes"][0]["balance"], inherited + 2_000_000);
+
+    let added = export_shop();
+    assert_eq!(added["gaps"][0]["kind"], "missing", "{added}");
+    assert_eq!(added["gaps"][0]["first_height"], exported + 1);
+    assert_eq!(added["gaps"], json!(rows(cluster, "shop/gaps")));
+    assert_eq!(added["rows"]["movements"], 2, "{added}");
+    let again = export_shop();
+    assert_eq!([&again["gaps"], &again["rows"]], [&json!([]), &json!({})]);
+    assert_says(
+        &json!(rows(cluster, "shop/opening_balances")).to_string(),
+        &format!("\"units\":{inherited}"),
+    );
+
+    let added = export_all();
+    assert_eq!(added["gaps"][0]["kind"], "undone", "{added}");
+    assert!(added["gaps"][0]["last_height"].as_u64() >= undone);
+
+    // Opening balances and movements add up, also for an account that has never sent anything.
+    for user in [shop, alice, &idle] {
+        let of_user = |row: &Value| {
+            user.address
+                .starts_with(row["account_prefix"].as_str().unwrap())
+        };
+        let all = rows(cluster, "all/opening_balances");
+        let opening = all
+            .iter()
+            .find(|row| row["asset"] == 1 && of_user(row))
+            .unwrap();
+        let moved = if user.address == shop.address {
+            2_000_000
+        } else {
+            0
+        };
+        assert_eq!(opening["units"], user.balance(cluster, 1) - moved);
+        assert_eq!(opening["account"].is_null(), user.address == idle.address);
+    }
+
+    script("node successor.mjs after; python successor.py");
+    assert_eq!(
+        scene.texts(shop, "--order 1"),
+        json!(["before the successor"])
+    );
+}
