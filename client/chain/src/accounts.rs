@@ -228,7 +228,7 @@ impl ChainClient {
     ) -> Result<(P, ProvenState), ChainError> {
         if self.network.genesis.predecessor.is_some() {
             let why = "this chain inherits its accounts from a predecessor; balances cannot be proven before its \
-                 first checkpoint";
+                 first block; any transaction makes one, such as the decision `wmall chain council seats`";
             return Err(ChainError::NotFound(why.into()));
         }
         let writes =

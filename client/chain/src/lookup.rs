@@ -195,8 +195,10 @@ impl ChainClient {
             },
             _,
         ) = match self.export(height).await {
-            // Only an auditor's token gets whole blocks.
-            Err(refused @ ChainError::Refused(_)) => {
+            // Only an auditor's token gets whole blocks. The receipt has its own proof, so one rejection is enough.
+            Err(refused)
+                if matches!(refused, ChainError::Refused(_)) || refused.is_unconfirmed() =>
+            {
                 let status = self.transaction_status(id).await?;
                 return Ok((status.receipt.ok_or(refused)?, status.transaction));
             }

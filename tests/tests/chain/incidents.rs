@@ -249,3 +249,50 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
         health.to_string().contains("BACKING_UNREACHABLE")
     });
 }
+
+#[test]
+#[ignore = "test-all"]
+fn early_resume_warns_that_it_unlocks_the_old_key() {
+    let cluster = &up_in_production(&["1"]);
+    let shop = User::of_devnet(cluster, "merchant-1");
+    let new_key = User::new(cluster, "recovered").public_key;
+    enact(cluster, &words("member suspend TEA"));
+    enact(
+        cluster,
+        &["chain", "recovery", "decide", &shop.address, &new_key],
+    );
+
+    let council = cluster.signer_config(&["--key", &User::operator(cluster).key]);
+    let drafted = wmall(&words(&format!(
+        "--config {council} member resume TEA --out {}",
+        cluster.path("resume")
+    )));
+    assert!(drafted.status.success(), "{drafted:?}");
+    assert_says(
+        &String::from_utf8_lossy(&drafted.stderr),
+        "new key applies only at",
+    );
+}
+
+#[test]
+#[ignore = "test-all"]
+fn holder_repeats_a_payment_through_one_validator() {
+    let cluster = &up_in_production(&["1"]);
+    let shop = User::of_devnet(cluster, "merchant-1");
+    let payee = User::new(cluster, "payee");
+    let path = cluster.signer_config(&["--key", &shop.key]);
+    let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+    config["chain"]["validators"]
+        .as_array_mut()
+        .unwrap()
+        .truncate(1);
+    std::fs::write(&path, config.to_string()).unwrap();
+
+    let pay = format!(
+        "chain transfer {} --asset POINT --amount 1 --reference once",
+        payee.address
+    );
+    let [first, second] = [(); 2].map(|()| shop.sends(cluster, &words(&pay)));
+    assert_eq!(first["id"], second["id"]);
+    assert_eq!(payee.balance(cluster, 1), 10_000);
+}

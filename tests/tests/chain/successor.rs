@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::assets::{User, assert_says};
+use super::assets::{User, assert_says, decide};
 use super::commerce::Scene;
 use super::points::words;
 use super::sdk::Installed;
@@ -112,6 +112,8 @@ fn statements_timers_and_exports_survive_a_successor() {
     });
 
     found_successor(cluster, &operator);
+    decide(cluster, &["seats"]);
+    wait_for(cluster, "the next epoch", |v| v["epoch"] == 1);
     operator.sends(cluster, &["chain", "transfer", &shop.address, "1"]);
     let cancelled = shop.sends(
         cluster,

@@ -118,7 +118,7 @@ pub(super) async fn close(
             "not_found",
             format!("no position of this account has the step {id:?}"),
         )
-        .hint("it may have ended; `wmall chain positions` lists the steps")
+        .hint("an earlier `chain close` or a deadline may have ended it; `wmall chain positions` lists the steps")
     })?;
 
     execute(context, chain, action.body(), args).await

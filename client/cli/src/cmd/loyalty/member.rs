@@ -1,6 +1,7 @@
 //! `wmall member`: the council's members, and merchants' staff.
 
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
+use wmall_chain_runtime::recovery::Protection;
 
 use super::merchant::{MerchantOf, parse_point, point};
 use crate::cmd::chain::prelude::*;
@@ -210,11 +211,43 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
         }
         MemberCommand::Staff(command) => return staff(context, chain, command).await,
     };
-    let act = Act::SetStatus {
-        account: args.member.account(chain).await?,
-        status,
-    };
+
+    let account = args.member.account(chain).await?;
+    if status == Status::Active {
+        warn_of_pending_key(chain, &account).await;
+    }
+
+    let act = Act::SetStatus { account, status };
     propose(context, chain, act.body(), &args.out).await
+}
+
+/// Warns if resuming a member now would unlock the key that the council is about to replace. The ledger allows that,
+/// because it is the only way to withdraw a mistaken recovery.
+async fn warn_of_pending_key(chain: &ChainClient, account: &AccountId) {
+    const RISK: &str = "if this decision takes effect before that, the old key can pay again, \
+                        and can cancel the recovery";
+
+    let query = json!({ "guarded": { "account": account, "guardian": null } });
+    let Ok(found) = chain
+        .query_if_known::<Option<Protection>>("recovery", query)
+        .await
+    else {
+        // After the handover, a proposer's token may not see the request.
+        return eprintln!(
+            "warning: if the member's key is being replaced, check when the new key applies; {RISK}"
+        );
+    };
+
+    let requests = found.flatten().unwrap_or_default().requests;
+    let of_council = requests
+        .iter()
+        .find(|request| request.by == wmall_ledger::council());
+    if let Some(due_ms) = of_council.and_then(|request| request.due_ms) {
+        eprintln!(
+            "warning: the member's new key applies only at {}; {RISK}",
+            time(due_ms)
+        );
+    }
 }
 
 async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) -> Outcome {

@@ -114,7 +114,7 @@ impl SecretArgs {
             };
             Failure::check("wrong_secret", why).hint(
                 "pass --member-secret with the file from the last `wmall points rotate-secret` or, if there was none, from \
-                 `wmall points secret`",
+                 `wmall points secret`; if it is lost, run `wmall points rotate-secret --lost-secret`",
             )
         })
     }

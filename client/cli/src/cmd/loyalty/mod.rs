@@ -5,6 +5,7 @@ pub(crate) mod connector;
 pub(crate) mod customers;
 pub(crate) mod exchange;
 pub(crate) mod member;
+mod member_list;
 pub(crate) mod merchant;
 pub(crate) mod program;
 pub(crate) mod reserve;

@@ -1,7 +1,5 @@
 //! `wmall points rotate-secret`.
 
-use std::collections::BTreeSet;
-
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_api::MemberSecret;
 use wmall_chain_runtime::points::{
@@ -9,7 +7,8 @@ use wmall_chain_runtime::points::{
 };
 use wmall_client::PlanError;
 
-use super::merchant::{SecretArgs, parse_member};
+use super::member_list::read_numbers;
+use super::merchant::SecretArgs;
 use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Args)]
@@ -26,30 +25,6 @@ pub(crate) struct RotateArgs {
     secret: SecretArgs,
     #[command(flatten)]
     sign: SignArgs,
-}
-
-/// Reads the member numbers. Where a line `has_references`, the number comes with that of one of its sales.
-fn read_numbers(file: &Path, has_references: bool) -> Outcome<BTreeSet<(String, Option<String>)>> {
-    let text = wmall_runtime::text::read(file)
-        .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
-    let lines = text
-        .split(['\n', '\r'])
-        .map(|line| line.trim().trim_matches('"'))
-        .filter(|line| !line.is_empty());
-    lines
-        .map(|line| {
-            let (number, reference) = match line.split_once(',').filter(|_| has_references) {
-                Some((number, reference)) => {
-                    (number, Some(reference.trim().trim_matches('"').to_owned()))
-                }
-                None => (line, None),
-            };
-            let number = parse_member(number.trim().trim_matches('"')).map_err(|why| {
-                Failure::usage(format!("{line:?}: {why}")).hint("write one member number per line")
-            })?;
-            Ok((number, reference.filter(|reference| !reference.is_empty())))
-        })
-        .collect()
 }
 
 /// Returns the card on which a sale was booked before the height `rotation`. Its id is public, so this needs no secret.
@@ -203,11 +178,10 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         move_cards(chain, &key, &new, batch).await?;
     }
 
-    let listed = BTreeSet::from_iter(numbers.iter().map(|(number, _)| number));
     let rest = unlisted(
         chain,
         &key.account(),
-        listed.into_iter().map(|number| new.exact_member(number)),
+        numbers.keys().map(|number| new.exact_member(number)),
     )
     .await?;
     if old.is_none() {

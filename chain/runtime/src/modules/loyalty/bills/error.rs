@@ -12,9 +12,9 @@ errors! {
         "ask the cashier for a new code";
     BillUnpaid = 2302, "bill_unpaid",
         "nobody has paid a bill with this merchant, reference and amount",
-        "give the transaction that paid the bill";
+        "check the bill's reference, its --total, and whether it was paid --in-points";
     AbovePayment = 2303, "above_payment",
         "the refund is empty, or exceeds what is left of the payment",
-        "refund less; to refund the rest, give `wmall order refund` --all, or `wmall points refund-bill` no amount",
+        "check the amount; to refund all that is left, give `wmall order refund` --all, or `wmall points refund-bill` no amount",
         { left: Part } => "a refund is above 0, and at most the {left} left of the payment";
 }

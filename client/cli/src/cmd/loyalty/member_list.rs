@@ -1,0 +1,113 @@
+//! Reads the file of member numbers for `wmall points rotate-secret`.
+
+use std::collections::BTreeMap;
+
+use super::merchant::parse_member;
+use crate::cmd::chain::prelude::*;
+
+/// Member numbers, each with the reference of one of its sales if the file has one.
+type Numbers = BTreeMap<String, Option<String>>;
+
+const SEPARATORS: [char; 4] = [',', ';', '\t', '，'];
+
+fn unquoted(cell: &str) -> &str {
+    wmall_chain_api::normalise_id(cell).trim_matches('"').trim()
+}
+
+/// Splits a line at its first separator. Returns `None` for a header, or a spreadsheet's empty row.
+fn split_line(line: &str) -> Option<(&str, &str)> {
+    let line = line.trim_end_matches(SEPARATORS);
+    let (number, reference) = line.split_once(SEPARATORS).unwrap_or((line, ""));
+    let number = unquoted(number);
+    let reference = unquoted(reference);
+
+    let is_empty = number.is_empty() && reference.is_empty();
+    let is_header = line == "sep=" || reference.eq_ignore_ascii_case("reference");
+    (!is_empty && !is_header).then_some((number, reference))
+}
+
+fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
+    let mut numbers = Numbers::new();
+    for line in text.split(['\n', '\r']).map(|line| line.trim_matches(' ')) {
+        let cells = match has_references {
+            true => split_line(line),
+            false => {
+                Some((line.trim().trim_matches('"'), "")).filter(|(number, _)| !number.is_empty())
+            }
+        };
+        let Some((number, reference)) = cells else {
+            continue;
+        };
+
+        let number = parse_member(number).map_err(|why| format!("{line:?}: {why}"))?;
+        let is_full_width = number.contains(|digit| ('０'..='９').contains(&digit));
+        let known = numbers.entry(number).or_default();
+        if reference.is_empty() {
+            continue;
+        }
+
+        // A card moves only once, so a doubtful line must not move it.
+        if is_full_width {
+            return Err(format!(
+                "{line:?}: the number has full-width digits, which a till does not send"
+            ));
+        }
+        if known.get_or_insert_with(|| reference.into()) != reference {
+            return Err(format!(
+                "{line:?}: another line has a different sale for this number"
+            ));
+        }
+    }
+    Ok(numbers)
+}
+
+/// Reads one member number per line. If the file `has_references`, the reference of a sale can follow each.
+pub(super) fn read_numbers(file: &Path, has_references: bool) -> Outcome<Numbers> {
+    let text = wmall_runtime::text::read(file)
+        .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
+
+    let hint = match has_references {
+        true => "write one line NUMBER,REFERENCE for each customer",
+        false => "write one member number per line",
+    };
+    let numbers =
+        parse_numbers(&text, has_references).map_err(|why| Failure::usage(why).hint(hint))?;
+
+    let bare = Vec::from_iter(
+        numbers
+            .iter()
+            .filter(|(_, sale)| has_references && sale.is_none()),
+    );
+    if let Some((first, _)) = bare.first() {
+        eprintln!(
+            "warning: {} line(s), such as {first:?}, have no reference and move no card",
+            bare.len()
+        );
+    }
+    Ok(numbers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spreadsheet_variations_read_like_the_clean_file() {
+        let clean = Numbers::from([("1001".into(), Some("rc-1".into())), ("1002".into(), None)]);
+        for text in [
+            "1001,rc-1\n1002",
+            "sep=;\r\n1001;rc-1;\r\n;;\r\n1002;;\r\n",
+            "NUMBER\tREFERENCE\n1001\trc-1\n1002\t\n",
+            "\"1001\", \"rc-1\"\n1001.0，rc-1\n=\"1002\"",
+        ] {
+            assert_eq!(parse_numbers(text, true).as_ref(), Ok(&clean), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn doubtful_lines_are_rejected() {
+        for text in ["１００１,rc-1", "1001,rc-1\n1001,rc-2", "\trc-1"] {
+            assert!(parse_numbers(text, true).is_err(), "{text:?}");
+        }
+    }
+}
