@@ -234,7 +234,7 @@ impl ChainClient {
         query_at(&self.nearest().await?, module, query).await
     }
 
-    /// Like [`Self::query_as`], but returns `None` if the validator does not know the query, as one of an older release.
+    /// Like [`Self::query_as`], but returns `None` if the validator runs a release without this query.
     ///
     /// # Errors
     ///

@@ -19,7 +19,7 @@ pub(crate) struct OpeningState {
     inherited: Inherited,
     genesis: Genesis,
     sections: Sections,
-    /// What the genesis changes. It is computed on first use.
+    /// The writes that the genesis applies to the inherited state, computed on first use.
     writes: OnceLock<Writes>,
 }
 

@@ -40,7 +40,7 @@ pub(super) struct Cursor {
     pub(super) chain: Hex,
     pub(super) scope: Scope,
     pub(super) sources: BTreeMap<String, Progress>,
-    /// Number of successor chains onto which the export has continued. Heights start again on each.
+    /// Number of successor chains onto which the export has continued. Each restarts the block height.
     #[serde(default)]
     pub(super) successions: u32,
     /// Whether the balances that the chain has inherited are written.

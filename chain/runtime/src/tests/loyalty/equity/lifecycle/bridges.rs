@@ -36,7 +36,7 @@ pub(super) fn connect(chain: &mut Chain) {
     );
 }
 
-/// Returns proofs of `keys` from a channel that has only this entry of the bridge at this time.
+/// Builds a certified channel state at `at_ms` that contains `entry`, and returns a proof for each of `keys`.
 fn channel_proofs(entry: Option<(Key, Vec<u8>)>, at_ms: u64, keys: &[Key]) -> Vec<Vec<u8>> {
     let mut channel = channel();
     channel.now = at_ms;

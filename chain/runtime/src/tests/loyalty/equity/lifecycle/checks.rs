@@ -237,7 +237,7 @@ impl World {
         }
     }
 
-    /// Ends the positions that need a secret, a relay or the bridge's signers.
+    /// Unshields all notes, and returns all funds from both bridges. These positions have no closing action.
     fn bring_money_back(&mut self) {
         let steps: [Build; 5] = [
             Self::unshield,
