@@ -306,16 +306,17 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
     let mut open = Net::up(&directory.join("open"), binary, NEWEST_PROTOCOL).await?;
     let mut restricted = Net::up(&directory.join("restricted"), binary, NEWEST_PROTOCOL).await?;
     restricted.set("ledger.restricted", 1).await?;
-    let mut runs = Vec::new();
-    for _ in 0..5 {
-        runs.push([
-            old.transfers().await?,
-            open.transfers().await?,
-            restricted.transfers().await?,
-        ]);
+
+    // The order alternates, because a chain's background work slows down the next one.
+    let nets = [&mut old, &mut open, &mut restricted];
+    let mut rates = [const { Vec::new() }; 3];
+    for round in 0..12 {
+        let order = if round % 2 == 0 { [0, 1, 2] } else { [2, 1, 0] };
+        for at in order {
+            rates[at].push(nets[at].transfers().await?);
+        }
     }
-    let [before, plain, sponsored] =
-        [0, 1, 2].map(|at| median(runs.iter().map(|run| run[at]).collect()));
+    let [before, plain, sponsored] = rates.map(median);
     compare(
         report,
         "transfers",
@@ -332,6 +333,7 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
         plain,
         0.85,
     );
+
     let mut runs = Vec::new();
     for _ in 0..crate::RUNS {
         runs.push([open.payments().await?, restricted.payments().await?]);
@@ -345,6 +347,7 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
         plain,
         0.85,
     );
+
     Ok([old, open, restricted]
         .into_iter()
         .try_for_each(|net| net.devnet.down())?)

@@ -17,7 +17,7 @@ enum Entry {
     Holding(AssetId),
 }
 
-fn join(table: &[u8], entry: &[u8]) -> Key {
+pub(crate) fn join(table: &[u8], entry: &[u8]) -> Key {
     let mut key = [0; 32];
     let halves = table.iter().take(16).chain(entry.iter().take(16));
     key.iter_mut()

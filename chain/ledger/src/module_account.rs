@@ -1,14 +1,17 @@
 //! The mark of an account for which no key signs. Such an account earns no income, because nobody
 //! could claim it. Needs protocol 5.
 
+use std::sync::LazyLock;
+
 use bincode::{Decode, Encode};
 
 use crate::ids::AccountId;
+use crate::keys::{self, Key};
 use crate::state::Overlay;
-use crate::table::Table;
+use crate::table::{Position, Table};
 
 /// The marked accounts, by [`AccountId::prefix`].
-pub(crate) const MODULE_ACCOUNTS: Table<[u8; 16], Intake> = Table::new(0, "module-accounts");
+const MODULE_ACCOUNTS: Table<Position, Intake> = Table::new(0, "module-accounts");
 
 /// Which payments a module's account accepts. Internal and unstable.
 #[doc(hidden)]
@@ -20,6 +23,12 @@ pub enum Intake {
     Booked,
 }
 
+/// Returns the key of an account's mark without hashing, because every transfer reads it.
+pub(crate) fn mark_key(account: &AccountId) -> Key {
+    static TABLE: LazyLock<Key> = LazyLock::new(|| MODULE_ACCOUNTS.key(&Position(0)));
+    keys::join(&*TABLE, &account.prefix())
+}
+
 pub(crate) fn intake(state: &Overlay<'_>, account: &AccountId) -> Option<Intake> {
-    state.get(&MODULE_ACCOUNTS, &account.prefix())
+    state.read(&mark_key(account))
 }

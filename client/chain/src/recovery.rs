@@ -30,6 +30,17 @@ impl ChainClient {
             .await
     }
 
+    /// Like [`Self::protection`], for a guardian or the council. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn guarded(
+        &self,
+        account: &AccountId,
+        guardian: Option<AccountId>,
+    ) -> Result<Option<Protection>, ChainError> {
+        let query = json!({ "guarded": { "account": account, "guardian": guardian } });
+        Ok(self.query_if_known("recovery", query).await?.flatten())
+    }
+
     /// Returns what is left of an account's allowance, or `None` if it needs none. The result has no proof.
     ///
     /// # Errors

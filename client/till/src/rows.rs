@@ -140,6 +140,19 @@ fn fields(record: &ByteRecord) -> Vec<String> {
     fields
 }
 
+/// Splits one line of a file without a header, by the first separator that the line contains. Internal and unstable.
+#[doc(hidden)]
+pub fn cells(line: &str) -> Vec<String> {
+    let separator = line.bytes().find(|byte| SEPARATORS.contains(byte));
+    let mut records = reader(separator.unwrap_or(b','), line.as_bytes()).into_byte_records();
+
+    records
+        .find_map(Result::ok)
+        .as_ref()
+        .map(fields)
+        .unwrap_or_default()
+}
+
 /// Returns the separator, the number of rows above the header, and the header.
 fn find_header<const N: usize>(
     head: &[u8],

@@ -103,7 +103,7 @@ impl Scene {
     }
 
     #[track_caller]
-    fn fails(&self, user: &User, command: &str, cause: &str) {
+    pub(super) fn fails(&self, user: &User, command: &str, cause: &str) {
         let output = self.output(user, command);
         assert!(!output.status.success(), "{command}");
         assert_says(&String::from_utf8_lossy(&output.stderr), cause);

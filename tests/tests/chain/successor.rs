@@ -96,6 +96,10 @@ fn statements_timers_and_exports_survive_a_successor() {
 
     // The shop's export ends before the snapshot, and the auditor's after it.
     script("node successor.mjs before");
+    scene.gets(
+        shop,
+        "points award --member 7 --points 70 --reference earlier",
+    );
     let exported = export_shop()["height"].as_u64().unwrap();
     pay("--amount 3");
     let scheduled = pay("--amount 200 --after 30days");
@@ -142,6 +146,29 @@ fn statements_timers_and_exports_survive_a_successor() {
         &format!("\"units\":{inherited}"),
     );
 
+    // One validator cannot vouch for the opening balances, so they follow in a later run.
+    let config = cluster.signer_config(&["--key", &shop.key]);
+    let complete = std::fs::read_to_string(&config).unwrap();
+    let mut single: toml::Table = complete.parse().unwrap();
+    single["chain"]["validators"]
+        .as_array_mut()
+        .unwrap()
+        .truncate(1);
+    let [partial, completed] = [single.to_string(), complete].map(|text| {
+        std::fs::write(&config, text).unwrap();
+        scene.gets(
+            shop,
+            &format!("data export --shop TEA --dir {}", cluster.path("new")),
+        )
+    });
+    assert!(partial["opening_error"].is_string(), "{partial}");
+    assert_eq!(partial["rows"]["movements"], 2);
+    assert!(completed["opening_error"].is_null(), "{completed}");
+    assert_eq!(
+        rows(cluster, "new/opening_balances"),
+        rows(cluster, "shop/opening_balances")
+    );
+
     let added = export_all();
     assert_eq!(added["gaps"][0]["kind"], "undone", "{added}");
     assert!(added["gaps"][0]["last_height"].as_u64() >= undone);
@@ -165,6 +192,25 @@ fn statements_timers_and_exports_survive_a_successor() {
         assert_eq!(opening["units"], user.balance(cluster, 1) - moved);
         assert_eq!(opening["account"].is_null(), user.address == idle.address);
     }
+
+    // A predecessor's receipt finds its card whatever its height, but a receipt under the new secret does not.
+    let secret = cluster.path("secret");
+    let rotate = |numbers: &[u8]| {
+        let file = cluster.write("numbers", numbers);
+        format!("points rotate-secret {file} -O {secret} --lost-secret")
+    };
+    scene.gets(shop, &rotate(b""));
+    scene.gets(shop, &rotate(b"7,earlier"));
+    let card = scene.gets(
+        shop,
+        &format!("points balance --member 7 --member-secret {secret}"),
+    );
+    assert_eq!(card["balance"], "70");
+    scene.gets(
+        shop,
+        &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
+    );
+    scene.fails(shop, &rotate(b"8,later"), "an older receipt");
 
     script("node successor.mjs after; python successor.py");
     assert_eq!(

@@ -6,7 +6,7 @@ use crate::accrual;
 use crate::fault::Fault;
 use crate::freeze::{self, FREEZES, FROZEN_CLAIMS, Freeze, SUSPENDED};
 use crate::ids::AccountId;
-use crate::module_account::{Intake, MODULE_ACCOUNTS};
+use crate::module_account::{Intake, mark_key};
 use crate::money;
 
 impl Context<'_, '_> {
@@ -76,7 +76,7 @@ impl Context<'_, '_> {
 
         let account = money::pot(module, name);
         accrual::stop_earning(self.state, self.time, &account);
-        self.state.put(&MODULE_ACCOUNTS, &account.prefix(), &intake);
+        self.state.write(mark_key(&account), &intake);
         Ok(())
     }
 }

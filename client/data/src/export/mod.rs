@@ -41,6 +41,8 @@ pub struct Exported {
     /// Where the earlier chains' rows do not lead to the opening balances. Only the first complete run on a successor
     /// reports them, and the table `gaps` keeps them.
     pub gaps: Vec<ExportGap>,
+    /// Why the opening balances of a successor are missing or incomplete, if they are. The next run requests them again.
+    pub opening_error: Option<String>,
 }
 
 async fn sources(chain: &ChainClient, scope: Scope) -> Result<Vec<Source>, ExportError> {
@@ -103,12 +105,16 @@ pub async fn export(
         height: head.final_height,
         rows: BTreeMap::new(),
         gaps: cursor.gaps.clone(),
+        opening_error: None,
     };
 
-    let opening = succession::write_opening(chain, &mut cursor, to).await?;
-    exported
-        .rows
-        .extend((opening > 0).then(|| (OPENING_BALANCES.into(), opening)));
+    match succession::write_opening(chain, &mut cursor, to).await {
+        Ok(0) => {}
+        Ok(rows) => exported.rows.extend([(OPENING_BALANCES.into(), rows)]),
+        // The balances need F + 1 validators of 0.4.0, and the other tables only one validator.
+        Err(ExportError::Chain(why)) => exported.opening_error = Some(why.to_string()),
+        Err(error) => return Err(error),
+    }
 
     for source in sources {
         let is_by_time = matches!(source, Source::Sales(_));

@@ -15,8 +15,16 @@ pub(crate) fn of_account(state: Reader<'_>, owner: AccountId, now_ms: u64) -> Re
         }
     }
 
+    // A frozen account can undo its payments, but can neither pay nor take out what secures others.
+    let is_frozen = listing.frozen.contains(&owner);
+    for position in &mut listing.found.positions {
+        if is_frozen && !position.is_outgoing {
+            position.action = None;
+        }
+    }
+
     Ok(OpenPositions {
-        is_frozen: listing.frozen.contains(&owner),
+        is_frozen,
         ..listing.found
     })
 }

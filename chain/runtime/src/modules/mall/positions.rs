@@ -8,6 +8,7 @@ use crate::framework::positions::Listing;
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::point::POINT;
+use crate::settlement::is_covered;
 use crate::wmall::{BIDS, ESCROW, STAKES, WMALL};
 
 impl Positions for Mall {
@@ -50,8 +51,11 @@ fn list_shop(listing: &mut Listing<'_>, merchant: AccountId, point: AssetId) -> 
         None => Vec::new(),
     };
 
+    let is_free = listing.owner().is_some()
+        && open.is_empty()
+        && is_covered(&state, &member, listing.now_ms)?;
     let stake = OpenPosition::new(message!("Stake of the shop"), point, shop.stake)
-        .closed_by(open.is_empty().then(|| Act::Unstake.body()));
+        .closed_by(is_free.then(|| Act::Unstake.body()));
     listing.add(merchant, pot(MALL_MODULE, STAKES), stake);
 
     for (_, id) in open {

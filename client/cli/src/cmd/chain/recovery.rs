@@ -172,11 +172,10 @@ pub(super) async fn run(
     let (act, args) = match command {
         RecoveryCommand::Show { account, guardian } => {
             let account = id_of(account)?;
-            let query = json!({ "guarded": { "account": account, "guardian": guardian.map(id_of).transpose()? } });
+            let guardian = guardian.map(id_of).transpose()?;
             let protection = match chain.protection(&account).await {
                 Err(refused @ wmall_client::ChainError::Refused(_)) => {
-                    let guarded: Option<Protection> =
-                        chain.query_as("recovery", query).await.unwrap_or_default();
+                    let guarded = chain.guarded(&account, guardian).await.unwrap_or_default();
                     guarded.ok_or_else(|| {
                         Failure::from(refused)
                             .hint("a guardian adds --guardian with its own address")

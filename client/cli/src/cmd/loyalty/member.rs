@@ -1,7 +1,6 @@
 //! `wmall member`: the council's members, and merchants' staff.
 
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
-use wmall_chain_runtime::recovery::Protection;
 
 use super::merchant::{MerchantOf, parse_point, point};
 use crate::cmd::chain::prelude::*;
@@ -227,18 +226,14 @@ async fn warn_of_pending_key(chain: &ChainClient, account: &AccountId) {
     const RISK: &str = "if this decision takes effect before that, the old key can pay again, \
                         and can cancel the recovery";
 
-    let query = json!({ "guarded": { "account": account, "guardian": null } });
-    let Ok(found) = chain
-        .query_if_known::<Option<Protection>>("recovery", query)
-        .await
-    else {
+    let Ok(found) = chain.guarded(account, None).await else {
         // After the handover, a proposer's token may not see the request.
         return eprintln!(
             "warning: if the member's key is being replaced, check when the new key applies; {RISK}"
         );
     };
 
-    let requests = found.flatten().unwrap_or_default().requests;
+    let requests = found.unwrap_or_default().requests;
     let of_council = requests
         .iter()
         .find(|request| request.by == wmall_ledger::council());

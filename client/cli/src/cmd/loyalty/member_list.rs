@@ -8,38 +8,37 @@ use crate::cmd::chain::prelude::*;
 /// Member numbers, each with the reference of one of its sales if the file has one.
 type Numbers = BTreeMap<String, Option<String>>;
 
-const SEPARATORS: [char; 4] = [',', ';', '\t', '，'];
-
 fn unquoted(cell: &str) -> &str {
     wmall_chain_api::normalise_id(cell).trim_matches('"').trim()
 }
 
-/// Splits a line at its first separator. Returns `None` for a header, or a spreadsheet's empty row.
-fn split_line(line: &str) -> Option<(&str, &str)> {
-    let line = line.trim_end_matches(SEPARATORS);
-    let (number, reference) = line.split_once(SEPARATORS).unwrap_or((line, ""));
-    let number = unquoted(number);
-    let reference = unquoted(reference);
+/// Returns the number and the reference of a line, or `None` for a header or a spreadsheet's empty row.
+fn split_line(line: &str) -> Result<Option<(String, String)>, String> {
+    let cells = wmall_till::cells(&line.replace('，', ","));
+    if cells.len() > 2 {
+        return Err(format!(
+            "{line:?}: the line has more than two columns; quote a reference that contains a separator"
+        ));
+    }
+    let [number, reference] = [0, 1].map(|at| cells.get(at).map_or("", |cell| unquoted(cell)));
 
-    let is_empty = number.is_empty() && reference.is_empty();
-    let is_header = line == "sep=" || reference.eq_ignore_ascii_case("reference");
-    (!is_empty && !is_header).then_some((number, reference))
+    let is_header = number == "sep=" || reference.eq_ignore_ascii_case("reference");
+    Ok((!cells.is_empty() && !is_header).then(|| (number.into(), reference.into())))
 }
 
 fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
     let mut numbers = Numbers::new();
     for line in text.split(['\n', '\r']).map(|line| line.trim_matches(' ')) {
         let cells = match has_references {
-            true => split_line(line),
-            false => {
-                Some((line.trim().trim_matches('"'), "")).filter(|(number, _)| !number.is_empty())
-            }
+            true => split_line(line)?,
+            false => Some((line.trim().trim_matches('"').to_owned(), String::new()))
+                .filter(|(number, _)| !number.is_empty()),
         };
         let Some((number, reference)) = cells else {
             continue;
         };
 
-        let number = parse_member(number).map_err(|why| format!("{line:?}: {why}"))?;
+        let number = parse_member(&number).map_err(|why| format!("{line:?}: {why}"))?;
         let is_full_width = number.contains(|digit| ('０'..='９').contains(&digit));
         let known = numbers.entry(number).or_default();
         if reference.is_empty() {
@@ -52,7 +51,7 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
                 "{line:?}: the number has full-width digits, which a till does not send"
             ));
         }
-        if known.get_or_insert_with(|| reference.into()) != reference {
+        if *known.get_or_insert_with(|| reference.clone()) != reference {
             return Err(format!(
                 "{line:?}: another line has a different sale for this number"
             ));
@@ -105,8 +104,19 @@ mod tests {
     }
 
     #[test]
+    fn quoted_reference_keeps_its_separator_and_quote() {
+        let numbers = parse_numbers("1001;\"a;b,c\"\"d\"", true).unwrap();
+        assert_eq!(numbers["1001"].as_deref(), Some("a;b,c\"d"));
+    }
+
+    #[test]
     fn doubtful_lines_are_rejected() {
-        for text in ["１００１,rc-1", "1001,rc-1\n1001,rc-2", "\trc-1"] {
+        for text in [
+            "１００１,rc-1",
+            "1001,rc-1\n1001,rc-2",
+            "\trc-1",
+            "1001,rc,1",
+        ] {
             assert!(parse_numbers(text, true).is_err(), "{text:?}");
         }
     }

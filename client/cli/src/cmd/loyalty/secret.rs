@@ -1,11 +1,11 @@
 //! `wmall points rotate-secret`.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use wmall_chain_api::MemberSecret;
+use wmall_chain_api::{Hex, MemberSecret};
 use wmall_chain_runtime::points::{
     Act, Customer, MAX_ENTRIES, MEMBER_TOTALS, MemberId, MemberTotals, Recorded,
 };
-use wmall_client::PlanError;
+use wmall_client::{ChainError, PlanError};
 
 use super::member_list::read_numbers;
 use super::merchant::SecretArgs;
@@ -25,6 +25,25 @@ pub(crate) struct RotateArgs {
     secret: SecretArgs,
     #[command(flatten)]
     sign: SignArgs,
+}
+
+/// Whether a transaction ran on this chain, and not at the same height of a predecessor.
+async fn ran_on_this_chain(chain: &ChainClient, transaction: Hex, height: u64) -> Outcome<bool> {
+    if chain.genesis().predecessor.is_none() {
+        return Ok(true);
+    }
+
+    match chain.block(Some(height)).await {
+        Ok(block) => Ok(block.transactions.contains(&transaction)),
+        Err(ChainError::NotFound(_)) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Returns the height at which the merchant's current secret came into force on this chain.
+async fn rotation_height(chain: &ChainClient, merchant: &AccountId) -> Outcome<Option<u64>> {
+    let query = serde_json::json!({ "rotation": merchant });
+    Ok(chain.query_if_known("points", query).await?.flatten())
 }
 
 /// Returns the card on which a sale was booked before the height `rotation`. Its id is public, so this needs no secret.
@@ -49,11 +68,7 @@ async fn card_of_sale(
 
     // A later sale's card already belongs to a number. The height of a predecessor's sale says nothing.
     let is_later = rotation.is_some_and(|rotation| height > rotation)
-        && (chain.genesis().predecessor.is_none()
-            || chain
-                .receipt_in_block(transaction.into(), height)
-                .await
-                .is_ok());
+        && ran_on_this_chain(chain, transaction.into(), height).await?;
     if is_later {
         let why = format!("the sale {reference:?} was booked after the secret was replaced");
         return Err(
@@ -132,12 +147,12 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         return Err(Failure::usage("-O names the current secret").hint("choose a new file"));
     }
 
-    let query = serde_json::json!({ "rotation": key.account() });
-    let rotation = chain
-        .query_if_known::<Option<u64>>("points", query)
-        .await?
-        .flatten();
-    let rotation = rotation.filter(|_| new.fingerprint() == program.fingerprint);
+    let rotation = match old {
+        None if new.fingerprint() == program.fingerprint => {
+            rotation_height(chain, &key.account()).await?
+        }
+        _ => None,
+    };
 
     let mut moves = Vec::new();
     let mut owners = std::collections::BTreeMap::new();

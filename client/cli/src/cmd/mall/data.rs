@@ -154,6 +154,13 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
     for gap in &exported.gaps {
         eprintln!("{}", warning_of(gap));
     }
+    if let Some(why) = &exported.opening_error {
+        eprintln!(
+            "warning: the table `opening_balances` is incomplete: {why}. List F + 1 validators of 0.4.0 or later \
+             in the configuration, and run the command again"
+        );
+    }
+
     context.format.print(&exported, |done| {
         let rows = done
             .rows

@@ -1,12 +1,12 @@
 //! Executes the actions of the settlement module.
 
 use super::error::Error;
-use super::liability::{Escrow, Lot};
+use super::liability::{Escrow, Lot, liability};
 use super::parameters::ARBITRATION;
 use super::periods::{self, Event, NAME, load, save, transfer};
 use super::sales::Sale;
 use super::state::{
-    DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position,
+    DEPOSITS, DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position,
 };
 use crate::members::{self, Member, Role};
 use crate::modules::prelude::*;
@@ -85,15 +85,21 @@ pub(crate) fn check_standing(context: &Context<'_, '_>, merchant: &Member) -> Ou
     .map_or(Ok(()), |code| Err(Failure::of(code)))
 }
 
-/// Fails if the deposit has a shortfall, or does not cover the merchant's points.
-pub(crate) fn check_covered(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
-    let Ok(deposit) = load(context, merchant) else {
-        return Ok(());
+/// Whether the deposit has no shortfall, and covers the merchant's points.
+pub(crate) fn is_covered(state: &impl Source, merchant: &Member, now_ms: u64) -> Read<bool> {
+    let Some(deposit) = state.entry(&DEPOSITS, &Position(merchant.id.into()))? else {
+        return Ok(true);
     };
 
-    let is_covered = deposit.cover_by_ms.is_none()
-        && deposit.open.closing >= super::liability::cover(context, merchant)?;
-    ensure(is_covered, Error::DepositOverdue)
+    Ok(deposit.cover_by_ms.is_none()
+        && deposit.open.closing >= liability(state, &merchant.account, now_ms)?.cover)
+}
+
+pub(crate) fn check_covered(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
+    ensure(
+        is_covered(context, merchant, context.time.0)?,
+        Error::DepositOverdue,
+    )
 }
 
 pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {

@@ -18,7 +18,9 @@ pub(crate) use self::cover::{
 };
 use self::error::Error;
 pub use self::execute::obstacle;
-pub(crate) use self::execute::{Posting, check_covered, check_standing, post, record_sale};
+pub(crate) use self::execute::{
+    Posting, check_covered, check_standing, is_covered, post, record_sale,
+};
 use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
 pub(crate) use self::liability::{Escrow, has_wound_down, refund_instead, unreserved};
 pub use self::liability::{LIABILITIES, Liability};

@@ -3,6 +3,7 @@
 
 mod actions;
 mod bridges;
+mod cards;
 mod checks;
 mod handover;
 mod incidents;
@@ -47,6 +48,8 @@ enum Violation {
     LeaverTookStake,
     PaymentCannotLeave,
     CannotCashOut,
+    CardChanged,
+    CardsMerged,
 }
 
 struct Freeze {
@@ -71,6 +74,8 @@ struct World {
     /// Each merchant's prices, with the time until which they were in force.
     prices: Vec<(u8, u64, u64)>,
     last_reference: u64,
+    /// How often each merchant has replaced its member secret.
+    secrets: BTreeMap<u8, u8>,
     /// The opening of each hidden note, by its commitment.
     notes: BTreeMap<[u8; 32], wmall_proofs::amount::Opening>,
     /// Each party's POINT when the chain began, and all receipts since.
@@ -152,6 +157,7 @@ impl World {
             paid_bills: Vec::new(),
             prices: Vec::new(),
             last_reference: 0,
+            secrets: BTreeMap::new(),
             notes: BTreeMap::new(),
             openings: BTreeMap::new(),
             history: Vec::new(),
@@ -388,6 +394,7 @@ fn lifecycle_model_finds_the_faults_of_protocol_4() {
         Violation::MerchantLeftShort,
         Violation::LeaverTookPointsBack,
         Violation::PaymentCannotLeave,
+        Violation::CardsMerged,
     ];
     assert!(found.is_superset(&expected.into()), "{found:?}");
 }

@@ -607,10 +607,10 @@ fn random_histories_match_the_model() {
     let mut founded = Chain::listed(&TRADERS).upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     founded = founded.with("market.min_volume", ONE_WMALL);
     // The histories pay income directly, because fees would need a model of the points protocol too.
-    let marks = wmall_ledger::Table::<[u8; 16], u32>::new(0, "module-accounts");
+    let marks = wmall_ledger::Table::<Position, u32>::new(0, "module-accounts");
     founded
         .state
-        .remove(&marks.key(&income_account().prefix()))
+        .remove(&marks.key(&Position(u128::from_be_bytes(income_account().prefix()))))
         .unwrap();
 
     let mut seen = BTreeSet::new();

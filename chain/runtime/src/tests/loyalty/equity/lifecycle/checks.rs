@@ -169,8 +169,16 @@ impl World {
 
         let is_short =
             self.chain.deposit(who).open.closing < self.value_of_points(who, self.price(who));
-        if self.send(who, Mall::Unstake.body()) == "ok" && is_short {
-            self.violate(Violation::LeaverTookStake, who);
+        let mut offered = self
+            .positions(who)
+            .into_iter()
+            .flat_map(|position| position.action);
+        let is_offered = offered.any(|action| action.body() == Mall::Unstake.body());
+        match self.send(who, Mall::Unstake.body()).as_str() {
+            "ok" if is_short => self.violate(Violation::LeaverTookStake, who),
+            "ok" => {}
+            rejection if is_offered => self.violate(Violation::DutyRejected, rejection),
+            _ => {}
         }
     }
 

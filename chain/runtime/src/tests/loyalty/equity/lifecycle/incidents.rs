@@ -10,6 +10,7 @@ type Incident = fn(&mut World, u8) -> Option<()>;
 
 pub(super) const KINDS: &[(&str, Incident)] = &[
     ("rotate", World::rotate),
+    ("replace member secret", World::replace_secret),
     ("steal and suspend", World::steal),
     ("recover", World::recover),
     ("resume", World::resume),

@@ -326,6 +326,10 @@ fn seller_sees_its_open_orders_and_unstakes_after_them() {
     assert_eq!(listed(&chain), (vec![20_000], false));
 
     chain.ok(ALICE, step(1, Step::Cancel));
+    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
+    assert_eq!(listed(&chain), (vec![], false));
+
+    chain.ok(COUNCIL, set_status(TEA, Status::Active));
     assert_eq!(listed(&chain), (vec![], true));
     chain.ok(TEA, Mall::Unstake.body());
 }
