@@ -33,7 +33,7 @@ export WMALL_INVOICES = $(abspath $(INVOICES))
 # The last release.
 LAST    := 90a1761a
 # An earlier release and its binary, for `make bench BENCH=older`.
-OLD     ?= 11ddd0a
+OLD     ?= $(if $(filter operators,$(BENCH)),$(LAST),11ddd0a)
 OLD_BIN ?= $$(PROFILE=release ./tests/older.sh $(OLD))/wmall
 HAS_NEXTEST = $(shell $(CARGO) nextest show-config version >/dev/null 2>&1 && echo yes)
 RUN      = $(CARGO) nextest run $(addprefix -j,$(WMALL_LANES))
@@ -172,7 +172,7 @@ audit: ## Check the licences, sources and bans of all dependencies
 
 bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
 	$(CARGO) build --release -p wmall-cli
-	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
+	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older operators,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state wan,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)

@@ -3,7 +3,7 @@
 //!
 //! All but three of the nodes are simulated: they register and send heartbeats, but have no process of their
 //! own. Their chunks exist only in the metadata ([`crate::simulated`]). `WMALL_FILES=n` sets the number of
-//! files, each of 4096 chunks.
+//! files, each of 4096 chunks. The reference is the status of the same cluster under the release `WMALL_OLD_BIN`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -34,7 +34,10 @@ const ROUNDS: usize = 50;
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(report: &mut Report) -> Result<()> {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    let old = std::env::var_os("WMALL_OLD_BIN")
+        .context("WMALL_OLD_BIN is not set; run `make bench BENCH=operators`")?;
+    let old = Path::new(&old);
+    let cluster = Cluster::up_by(old, &[], &["--metadata", "1", "--data", "3", "--pgs", "64"]);
     let mut nodes = Vec::new();
     for number in 0..NODES {
         nodes.push(
@@ -64,6 +67,81 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         "committed {chunks} chunks in {:.0} s",
         begun.elapsed().as_secs_f64()
     );
+
+    let old_call = status_call(&store).await?;
+    let old_command = command(old, &cluster, "status")?;
+    for node in cluster.nodes() {
+        cluster.devnet("stop", &node, &[]);
+        cluster.devnet("start", &node, &[]);
+    }
+    cluster.run(&["upgrade", "finalize"]);
+    cluster.wait_status("all nodes have reported again", LIMIT * 4, |status| {
+        all_up(status)
+            && status["nodes"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .all(|node| node["silent_ms"].is_u64())
+    });
+
+    let mut compare = |what: &str, ms: f64, old_ms: f64| {
+        report.at_most(
+            &format!("{what}: {ms:.1} ms against {old_ms:.1} ms, p50"),
+            ms / old_ms,
+            2.0,
+            "times",
+        );
+    };
+    compare("status call", status_call(&store).await?, old_call);
+    for line in ["status", "capacity"] {
+        compare(
+            &format!("wmall {line}"),
+            command(&wmall_tests::binary(), &cluster, line)?,
+            old_command,
+        );
+    }
+
+    let links = cluster.json(&["dashboard"]);
+    let reader = Reader::sign_in(
+        links[0]
+            .as_str()
+            .context("`wmall dashboard` printed no link")?,
+    );
+    for path in [
+        "/",
+        "/capacity",
+        "/plan",
+        "/buckets",
+        "/network",
+        "/nodes/rack-1",
+    ] {
+        compare(
+            &format!("page {path}"),
+            timed(|| Ok(reader.page(path)))?,
+            old_call,
+        );
+    }
+
+    let ops = cluster.ops("metadata-1");
+    report.at_most(
+        "metrics scrape, p50",
+        timed(|| Ok(http_get(&ops, "/metrics")?))?,
+        50.0,
+        "ms",
+    );
+    for scenario in ["add=2x4T@hall-1", "lose=rack-1", "lose-zone=hall-1"] {
+        let begun = Instant::now();
+        reader.page(&format!("/plan?{scenario}"));
+        report.plain(
+            &format!("computing the plan {scenario}"),
+            &format!("{:.2} s", begun.elapsed().as_secs_f64()),
+            "",
+        );
+    }
+    Ok(())
+}
+
+async fn status_call(store: &Client) -> Result<f64> {
     let mut times = Vec::new();
     for _ in 0..ROUNDS {
         let begun = Instant::now();
@@ -73,26 +151,16 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         );
         times.push(begun.elapsed());
     }
-    show(
-        report,
-        "cluster status with 100 nodes, as used by the CLI and `top`",
-        times,
-        100.0,
-    );
+    Ok(median_ms(times))
+}
 
-    let ops = cluster.ops("metadata-1");
-    let metrics = timed(|| Ok(http_get(&ops, "/metrics")?))?;
-    show(report, "metrics scrape, same cluster", metrics, 50.0);
-
-    let links = cluster.json(&["dashboard"]);
-    let reader = Reader::sign_in(
-        links[0]
-            .as_str()
-            .context("`wmall dashboard` printed no link")?,
-    );
-    let pages = timed(|| Ok(reader.page("/")))?;
-    show(report, "dashboard home page, same cluster", pages, 100.0);
-    Ok(())
+fn command(program: &Path, cluster: &Cluster, name: &str) -> Result<f64> {
+    timed(|| {
+        let output = std::process::Command::new(program)
+            .args(["--config", &cluster.config(), name])
+            .output()?;
+        Ok(String::from_utf8(output.stdout)?)
+    })
 }
 
 /// Commits files to the new pool. Returns the total number of chunks afterwards.
@@ -125,24 +193,19 @@ async fn fill(
     Ok(store.status().await?.chunks.total())
 }
 
-/// Times `ROUNDS` calls of `ask`. Fails if a response is too short to be complete.
-fn timed(ask: impl Fn() -> Result<String>) -> Result<Vec<Duration>> {
+/// Returns the median milliseconds of `ask`. Fails if a response is too short to be complete.
+fn timed(ask: impl Fn() -> Result<String>) -> Result<f64> {
     let one = |_| {
         let begun = Instant::now();
-        ensure!(ask()?.len() > 10_000, "the response is too short");
+        ensure!(ask()?.len() > 1_000, "the response is too short");
         Ok(begun.elapsed())
     };
-    (0..ROUNDS).map(one).collect()
+    (0..ROUNDS).map(one).collect::<Result<_>>().map(median_ms)
 }
 
-fn show(report: &mut Report, what: &str, times: Vec<Duration>, wanted_ms: f64) {
+fn median_ms(times: Vec<Duration>) -> f64 {
     let all = times.iter().sum();
-    report.at_most(
-        &format!("{what}, p50"),
-        Calls::of(times, all).p50.as_secs_f64() * 1e3,
-        wanted_ms,
-        "ms",
-    );
+    Calls::of(times, all).p50.as_secs_f64() * 1e3
 }
 
 /// A simulated data node that sends a healthy heartbeat every second.

@@ -1,12 +1,15 @@
-//! Counters of the node's background work.
+//! Counters of the node's background work, and of its clients' traffic.
 
 use prometheus::{IntCounter, IntGaugeVec};
+use wmall_proto::Role;
+use wmall_proto::insight::ActivityCounters;
 use wmall_runtime::metrics::{Metrics, MetricsError, set};
 
 /// Scrub metrics.
 #[derive(Clone)]
 pub(crate) struct ScrubMetrics {
     pub(crate) pieces: IntCounter,
+    pub(crate) bytes: IntCounter,
     pub(crate) bad: IntCounter,
     pub(crate) passes: IntCounter,
     begun: IntGaugeVec,
@@ -17,6 +20,7 @@ impl ScrubMetrics {
         Ok(Self {
             pieces: metrics
                 .counter("wmall_scrubbed_pieces_total", "Pieces that scrub has read and found intact.")?,
+            bytes: metrics.counter("wmall_scrubbed_bytes_total", "Bytes that scrub has read and found intact.")?,
             bad: metrics.counter(
                 "wmall_scrub_bad_pieces_total",
                 "Pieces that scrub has found corrupt or unreadable.",
@@ -66,5 +70,59 @@ impl BackfillMetrics {
     pub(crate) fn record(&self, bytes: u64) {
         self.pieces.inc();
         self.bytes.inc_by(bytes);
+    }
+}
+
+/// The byte counters that the leader adds up for the whole cluster.
+pub(crate) struct ActivityMetrics {
+    read: IntCounter,
+    written: IntCounter,
+    repaired: IntCounter,
+    scrubbed: IntCounter,
+}
+
+fn is_client(role: Role) -> bool {
+    !matches!(role, Role::Data | Role::Metadata)
+}
+
+impl ActivityMetrics {
+    pub(crate) fn new(
+        metrics: &Metrics,
+        backfill: &BackfillMetrics,
+        scrub: &ScrubMetrics,
+    ) -> Result<Self, MetricsError> {
+        let directions = ["read", "written"];
+        let help = "Bytes of pieces that clients have read from or sent to this node.";
+        let clients =
+            metrics.counters("wmall_client_bytes_total", help, "direction", &directions)?;
+        let [read, written] = directions.map(|direction| clients.with_label_values(&[direction]));
+
+        Ok(Self {
+            read,
+            written,
+            repaired: backfill.bytes.clone(),
+            scrubbed: scrub.bytes.clone(),
+        })
+    }
+
+    pub(crate) fn count_read(&self, by: Role, bytes: usize) {
+        if is_client(by) {
+            self.read.inc_by(bytes as u64);
+        }
+    }
+
+    pub(crate) fn count_write(&self, by: Role, bytes: u64) {
+        if is_client(by) {
+            self.written.inc_by(bytes);
+        }
+    }
+
+    pub(crate) fn counters(&self) -> ActivityCounters {
+        ActivityCounters {
+            read: self.read.get(),
+            written: self.written.get(),
+            repaired: self.repaired.get(),
+            scrubbed: self.scrubbed.get(),
+        }
     }
 }

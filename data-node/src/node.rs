@@ -28,7 +28,7 @@ use crate::grant_keys::GrantKeys;
 use crate::heartbeat::HeartbeatLoop;
 use crate::integrity::ranges::Ranges;
 use crate::integrity::scrub::Scrubber;
-use crate::metrics::{BackfillMetrics, ScrubMetrics};
+use crate::metrics::{ActivityMetrics, BackfillMetrics, ScrubMetrics};
 use crate::ops::{DataOps, ROLE};
 use crate::put::PutHandler;
 use crate::service::{ReadRooms, Service};
@@ -112,6 +112,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     wmall_runtime::files::show_limit(&metrics, file_limit)?;
     let (scrub_load, scrub_metrics) = (load.clone(), ScrubMetrics::new(&metrics)?);
+    let activity = ActivityMetrics::new(&metrics, &filler.metrics, &scrub_metrics)?;
     let calls = metrics.calls(&Vec::from_iter(
         CallKind::EVERY.iter().map(|kind| kind.as_str()),
     ))?;
@@ -133,6 +134,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         ),
         rooms: ReadRooms::new(),
         calls,
+        activity,
         telemetry: telemetry.clone(),
         bad,
         load,

@@ -33,6 +33,7 @@ use crate::foreground::ForegroundLoad;
 use crate::grant_keys::GrantKeys;
 use crate::integrity::challenge;
 use crate::inventory;
+use crate::metrics::ActivityMetrics;
 use crate::put::PutHandler;
 use crate::read_buffers::ReadBuffers;
 
@@ -110,6 +111,7 @@ pub(crate) struct Service {
     pub(crate) grants: Arc<GrantKeys>,
     pub(crate) rooms: ReadRooms,
     pub(crate) calls: CallMetrics,
+    pub(crate) activity: ActivityMetrics,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) bad: mpsc::Sender<BadPiece>,
     pub(crate) load: Arc<ForegroundLoad>,
@@ -129,6 +131,12 @@ impl Service {
             replier.send(Err(denied)).await;
             return false;
         }
+
+        let written = match &request {
+            DataRequest::Put(put) => put.length.into(),
+            DataRequest::PutBatch(puts) => puts.iter().map(|put| u64::from(put.length)).sum(),
+            _ => 0,
+        };
         let answer = match request {
             DataRequest::ReadPiece(read) => {
                 let sent = self.read(&holder, &read, &mut replier).await;
@@ -179,7 +187,11 @@ impl Service {
                     .await
             }
         };
+
         let ok = answer.is_ok();
+        if ok {
+            self.activity.count_write(peer.role, written);
+        }
         replier.send(answer).await;
         ok
     }
@@ -395,6 +407,12 @@ impl Handler for Service {
             Call::Other(MetadataRequest::Probe(nodes)) => {
                 replier
                     .send(Ok(Response::Probed(self.puts.endpoint.probe(nodes).await)))
+                    .await;
+                true
+            }
+            Call::Other(MetadataRequest::Activity) => {
+                replier
+                    .send(Ok(Response::Activity(self.activity.counters())))
                     .await;
                 true
             }

@@ -9,18 +9,23 @@ route:
     - matchers: [severity="none"]
       receiver: dead-man
       repeat_interval: 5m
+    - matchers: [severity="info"]
+      receiver: nobody
     - matchers: [severity="error"]
       receiver: pager
       repeat_interval: 1h
 
 inhibit_rules:
-  # An error suppresses only warnings of the same kind. Other warnings must still arrive, because an error can last
-  # for weeks while disks are on order.
-  - source_matchers: [severity="error", code=~"CHUNKS_.*"]
-    target_matchers: [severity="warning", code=~"CHUNKS_.*"]
-    equal: [cluster]
-  - source_matchers: [severity="error", code=~"CAPACITY_.*"]
-    target_matchers: [severity="warning", code=~"CAPACITY_.*"]
+  # A cause suppresses its consequences, as `wmall health` arranges them. Unrelated findings still arrive.
+  - source_matchers: [alertname="WmallExplained"]
+    target_matchers: [severity=~"error|warning"]
+    equal: [cluster, code]
+  # A cause that pages for its consequences needs no second alert.
+  - source_matchers: [alertname="WmallPromiseBroken"]
+    target_matchers: [alertname!~"WmallPromiseBroken|WmallExplained"]
+    equal: [cluster, code]
+  - source_matchers: [alertname="WmallExplained", code="CHAIN_STOPPED"]
+    target_matchers: [alertname="WmallChainAtRisk"]
     equal: [cluster]
   - source_matchers: [alertname="WmallNoLeader"]
     target_matchers: [alertname=~"WmallProcessDown|WmallLeaderChanges"]
@@ -33,3 +38,4 @@ receivers:
   - name: morning
   - name: dead-man
   - name: pager
+  - name: nobody

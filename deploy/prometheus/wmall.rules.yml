@@ -1,7 +1,8 @@
 # Alerts for a storage cluster and its validators. Cluster-wide metrics come from the metadata leader.
 #
-# Severities: `error` pages, `warning` can wait until morning, and `none` is the always-firing watchdog. The scrape
-# configuration adds the label `cluster`, so that one Prometheus can monitor several clusters.
+# Severities: `error` pages, `warning` can wait until morning, `info` only inhibits other alerts, and `none` is the
+# always-firing watchdog. The scrape configuration adds the label `cluster`, so that one Prometheus can monitor several
+# clusters.
 groups:
   - name: wmall-watching
     rules:
@@ -82,10 +83,12 @@ groups:
           runbook: docs/runbook.md#wmallleaderchanges
       # One alert per finding of `wmall health`. `instance` is dropped so that alerts survive a leader change.
       # The excluded codes have their own alerts below, which use validator metrics and need no metadata node.
+      # A cause pages if any of its consequences is an error.
       - alert: WmallPromiseBroken
         expr: >
           max by (cluster, code) (wmall_health{severity="error",code!~"CHAIN_AT_RISK|CHAIN_STOPPED|CHAIN_WAITS|VALIDATOR_DIVERGED|CHAIN_FORKED|ARCHIVE_GAP|VALIDATOR_DISK_FULL"}) == 1
           unless on (cluster, code) wmall_health_muted == 1
+          or max by (cluster, code) (label_replace(max by (cluster, cause) (wmall_health_cause{severity="error"}), "code", "$1", "cause", "(.+)"))
         for: 1m
         labels:
           severity: error
@@ -102,6 +105,19 @@ groups:
         annotations:
           summary: '`wmall health` reports the warning {{ $labels.code }}.'
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
+      # Alertmanager inhibits a finding's own alert with this one. It fires only while the cause has an alert that is
+      # at least as severe, so nothing is silenced without a notification.
+      - alert: WmallExplained
+        expr: >
+          max by (cluster, code, cause) (wmall_health_cause == 1)
+          and on (cluster, cause) label_replace(ALERTS{alertstate="firing",severity="error"}, "cause", "$1", "code", "(.+)")
+          or max by (cluster, code, cause) (wmall_health_cause{severity="warning"})
+          and on (cluster, cause) label_replace(ALERTS{alertstate="firing",severity="warning"}, "cause", "$1", "code", "(.+)")
+        labels:
+          severity: info
+        annotations:
+          summary: '{{ $labels.code }} is a consequence of {{ $labels.cause }}.'
+          runbook: 'docs/runbook.md#{{ $labels.cause | toLower }}'
       - alert: WmallRepairDoesNotConverge
         expr: >
           max by (cluster) (wmall_tickets) > 0
@@ -158,6 +174,7 @@ groups:
         for: 2m
         labels:
           severity: error
+          code: CHAIN_AT_RISK
         annotations:
           summary: 'Only {{ $value }} validators are voting. The chain has stopped, or one more failure will stop it.'
           runbook: docs/runbook.md#chain_at_risk
@@ -168,6 +185,7 @@ groups:
         for: 1m
         labels:
           severity: error
+          code: CHAIN_STOPPED
         annotations:
           summary: Transactions are pending, but the chain has produced no block for five minutes.
           runbook: docs/runbook.md#chain_stopped
@@ -195,6 +213,7 @@ groups:
         for: 1m
         labels:
           severity: error
+          code: CHAIN_WAITS
         annotations:
           summary: The chain has paused until more blocks are archived in the store.
           runbook: docs/runbook.md#chain_waits
@@ -205,6 +224,7 @@ groups:
         for: 1m
         labels:
           severity: error
+          code: VALIDATOR_DIVERGED
         annotations:
           summary: 'The state of {{ $labels.instance }} differs from the quorum, and it has stopped voting.'
           runbook: docs/runbook.md#validator_diverged
@@ -215,6 +235,7 @@ groups:
         for: 1m
         labels:
           severity: error
+          code: CHAIN_FORKED
         annotations:
           summary: '{{ $labels.instance }} has found two certified histories and has stopped.'
           runbook: docs/runbook.md#chain_forked
@@ -225,6 +246,7 @@ groups:
         for: 1m
         labels:
           severity: error
+          code: ARCHIVE_GAP
         annotations:
           summary: '{{ $labels.instance }} reports files missing from the archive.'
           runbook: docs/runbook.md#archive_gap
@@ -235,6 +257,7 @@ groups:
         for: 5m
         labels:
           severity: warning
+          code: ARCHIVE_WEAK
         annotations:
           summary: '{{ $labels.instance }} does not prune, because the archive is not durable enough.'
           runbook: docs/runbook.md#archive_weak
@@ -275,6 +298,7 @@ groups:
         for: 5m
         labels:
           severity: warning
+          code: VALIDATOR_REJOINING
         annotations:
           summary: '{{ $labels.instance }} has lost its vote log and can ask to rejoin in {{ $value | humanizeDuration }}.'
           runbook: docs/runbook.md#validator_rejoining

@@ -452,3 +452,28 @@ tests:
       - expr: count(ALERTS{alertname="WmallPromiseAtRisk",alertstate="firing"}) or vector(0)
         eval_time: 12m
         exp_samples: [{ labels: '{}', value: 1 }]
+
+  - name: a cause pages for its consequences, and explains them only once it has paged
+    interval: 1m
+    input_series:
+      - series: wmall_health{cluster="c",code="NODES_DOWN",severity="warning"}
+        values: 1x5
+      - series: wmall_health_cause{cluster="c",code="WRITES_REFUSED",severity="error",cause="NODES_DOWN"}
+        values: 1x5
+    alert_rule_test:
+      - eval_time: 0m
+        alertname: WmallExplained
+      - eval_time: 1m
+        alertname: WmallPromiseBroken
+        exp_alerts:
+          - exp_labels: {cluster: c, code: NODES_DOWN, severity: error}
+            exp_annotations:
+              summary: '`wmall health` reports the error NODES_DOWN.'
+              runbook: docs/runbook.md#nodes_down
+      - eval_time: 1m
+        alertname: WmallExplained
+        exp_alerts:
+          - exp_labels: {cluster: c, code: WRITES_REFUSED, cause: NODES_DOWN, severity: info}
+            exp_annotations:
+              summary: WRITES_REFUSED is a consequence of NODES_DOWN.
+              runbook: docs/runbook.md#nodes_down

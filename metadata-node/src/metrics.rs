@@ -3,18 +3,24 @@
 //! Only the leader exports these series, because only the leader receives heartbeats from all nodes. They are
 //! absent on other members, so a sum over all members counts everything once.
 
+mod insight;
+
 use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
 use wmall_client_light::{CHAIN_CHECKS, finding_codes};
+use wmall_insight::diagnosis::diagnose;
+use wmall_insight::survey::Survey;
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{
-    ACCESS_HELD, Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE,
-    UPKEEP_CODES, Upkeep, access_health, gateway_health, health_with,
+    ACCESS_HELD, Finding, GATEWAY_CHECKS, MEMBER_SILENT_MS, Severity, TABLE, TOO_FEW_NODES,
+    UPKEEP_CODES,
 };
-use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus, STORE_NETWORK};
+use wmall_proto::network::{CHAIN_NETWORK, STORE_NETWORK};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_runtime::metrics::{Metrics, MetricsError, set};
 use wmall_state::Margins;
+
+use self::insight::InsightMetrics;
 
 const STATES: [NodeState; 3] = [NodeState::Up, NodeState::Suspect, NodeState::Down];
 /// Values of the `kind` label of `wmall_capacity_bytes`.
@@ -43,6 +49,8 @@ pub(crate) struct ClusterMetrics {
     level: IntGauge,
     health: IntGaugeVec,
     muted: IntGaugeVec,
+    causes: IntGaugeVec,
+    pub(crate) insight: InsightMetrics,
     members: IntGauge,
     backup: Gauge,
     clocks: GaugeVec,
@@ -133,6 +141,12 @@ impl ClusterMetrics {
             )?,
             level: metrics.gauge("wmall_feature_level", "The cluster's feature level.")?,
             health: health_gauges(&metrics)?,
+            causes: metrics.named(
+                "wmall_health_cause",
+                "1 if the finding with this code is a consequence of the root cause in the label `cause`.",
+                &["code", "severity", "cause"],
+            )?,
+            insight: InsightMetrics::new(&metrics)?,
             muted: metrics.gauges(
                 "wmall_health_muted",
                 "1 if an operator has muted this health finding, otherwise 0.",
@@ -238,32 +252,26 @@ impl ClusterMetrics {
 
     /// Updates the metrics for health findings and mutes. Chain findings have series only if this member
     /// polls the chain's validators.
-    pub(crate) fn show_health(
-        &self,
-        status: &ClusterStatus,
-        gateways: &[GatewayStatus],
-        is_access_held: bool,
-        network: &NetworkStatus,
-        upkeep: &Upkeep,
-        of_chain: Option<&[Finding]>,
-    ) {
+    pub(crate) fn show_health(&self, survey: &Survey, of_chain: Option<&[Finding]>) {
+        let Survey { status, upkeep, .. } = survey;
         self.mirrors.reset();
         for mirror in &upkeep.mirrors {
             self.mirrors
                 .with_label_values(&[mirror.bucket.as_str(), &mirror.name])
                 .set(upkeep.lag_ms(mirror) as f64 / 1e3);
         }
-        let found = health_with(
-            status,
-            &[
-                &gateway_health(gateways),
-                &access_health(is_access_held),
-                &upkeep.findings(),
-                &network.findings(&STORE_NETWORK),
-                of_chain.unwrap_or_default(),
-            ]
-            .concat(),
-        );
+
+        let found = survey.findings(of_chain.unwrap_or_default());
+        self.causes.reset();
+        // The metric exists even while no finding has a cause.
+        self.causes.with_label_values(&[""; 3]).set(0);
+        for tree in diagnose(survey, &found) {
+            for Finding { code, severity, .. } in tree.consequences.iter().map(|one| &one.finding) {
+                let labels = [code, severity_name(*severity), tree.root.finding.code];
+                self.causes.with_label_values(&labels).set(1);
+            }
+        }
+
         let of_gateways = GATEWAY_CHECKS
             .iter()
             .map(|check| (check.code, Severity::Warning))
@@ -279,6 +287,7 @@ impl ClusterMetrics {
             .filter(|_| of_chain.is_some());
         for (code, severity) in TABLE
             .iter()
+            .chain([&TOO_FEW_NODES])
             .map(|p| (p.code, p.severity))
             .chain(of_gateways)
             .chain(chain)

@@ -14,6 +14,7 @@ use wmall_transport::Endpoint;
 
 use crate::backup::BackupWatch;
 use crate::dashboard::Dashboard;
+use crate::insight::InsightSource;
 use crate::leader::Proposer;
 use crate::metrics::ClusterMetrics;
 use crate::raft::leads_majority;
@@ -25,6 +26,7 @@ pub(crate) const ROLE: &str = "metadata-node";
 /// Serves the operations endpoint's requests on a metadata node.
 pub(crate) struct MetadataOps {
     status: StatusSource,
+    insight: InsightSource,
     endpoint: Endpoint,
     leader: IntGauge,
     term: IntGauge,
@@ -41,7 +43,7 @@ pub(crate) struct MetadataOps {
 
 impl MetadataOps {
     pub(crate) fn new(
-        status: StatusSource,
+        insight: InsightSource,
         endpoint: Endpoint,
         proposer: Proposer,
         backups: Arc<BackupWatch>,
@@ -49,7 +51,8 @@ impl MetadataOps {
         metrics: &Metrics,
     ) -> Result<Self, MetricsError> {
         Ok(Self {
-            status,
+            status: insight.status.clone(),
+            insight,
             endpoint,
             leader: metrics.gauge(
                 "wmall_raft_leader",
@@ -148,13 +151,11 @@ impl Ops for MetadataOps {
             .dashboard
             .as_ref()
             .and_then(|dashboard| dashboard.chain_findings());
-        self.cluster.show_health(
-            &status,
-            &self.status.gateways().ok()?,
-            self.status.state.is_access_held().ok()?,
-            &self.status.links.latest(),
-            &self.status.upkeep().ok()?,
-            of_chain.as_deref(),
+        let survey = self.insight.survey(status).ok()?;
+        self.cluster.show_health(&survey, of_chain.as_deref());
+        self.cluster.insight.show(
+            &survey,
+            &self.insight.usage(wmall_proto::Role::Metadata).ok()?,
         );
         Some(self.cluster.metrics())
     }

@@ -25,12 +25,13 @@ use crate::born::Born;
 use crate::config::{Config, RepairConfig};
 use crate::dashboard::Dashboard;
 use crate::init::others;
+use crate::insight::{InsightCaches, InsightSource};
 use crate::join::{Enrollment, Lifetimes};
 use crate::leader::mover::{Mover, MoverReports};
 use crate::leader::reencode::Reencoder;
 use crate::leader::{
-    Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces, LinkMonitor, Liveness,
-    Proposer, Reach, ReadIndex, RepairRules, Repairer, Volumes,
+    ActivityLog, Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces,
+    LinkMonitor, Liveness, Proposer, Reach, ReadIndex, RepairRules, Repairer, Volumes,
 };
 use crate::members::Members;
 use crate::ops::MetadataOps;
@@ -80,6 +81,8 @@ pub(crate) struct Parts {
     reads: ReadIndex,
     repairer: Repairer,
     failures: Arc<Failures>,
+    activity: Arc<ActivityLog>,
+    caches: Arc<InsightCaches>,
     gateways: Arc<GatewayReports>,
     links: Arc<LinkMonitor>,
     mover: Arc<MoverReports>,
@@ -171,6 +174,8 @@ impl Parts {
             reads,
             repairer,
             failures: Arc::default(),
+            activity: Arc::default(),
+            caches: Arc::default(),
             gateways: Arc::default(),
             mover: Arc::default(),
             links,
@@ -186,7 +191,7 @@ impl Parts {
             tls.callers = Some(config.raw.identity_dir.join("ca.pem"));
         }
         let dashboard =
-            settings.map(|own| Dashboard::new(own, parts.status(), parts.endpoint.clone()));
+            settings.map(|own| Dashboard::new(own, parts.insight(), parts.endpoint.clone()));
         parts.dashboard = dashboard
             .transpose()
             .map_err(|e| RunError::Dashboard(std::io::Error::other(e)))?;
@@ -209,6 +214,20 @@ impl Parts {
             gateways: self.gateways.clone(),
             mover: self.mover.clone(),
             links: self.links.clone(),
+        }
+    }
+
+    pub(crate) fn insight(&self) -> InsightSource {
+        InsightSource {
+            status: self.status(),
+            activity: self.activity.clone(),
+            caches: self.caches.clone(),
+            graces: self.collector().graces,
+            repair_delay_ms: self
+                .config
+                .raw
+                .down_after_ms
+                .saturating_add(together_ms(&self.config)),
         }
     }
 
@@ -330,6 +349,8 @@ impl Parts {
             liveness: self.liveness.clone(),
             endpoint: self.endpoint.clone(),
             failures: self.failures.clone(),
+            activity: self.activity.clone(),
+            clock: self.clock.clone(),
             every: Duration::from_millis(self.config.raw.reach_ms),
         }
     }
@@ -354,7 +375,7 @@ impl Parts {
         ))?;
         let (proposer, backups) = (self.proposer.clone(), self.backups.clone());
         let ops = MetadataOps::new(
-            self.status(),
+            self.insight(),
             endpoint.clone(),
             proposer,
             backups,
@@ -378,6 +399,7 @@ impl Parts {
             liveness: self.liveness.clone(),
             repairer: self.repairer.clone(),
             status: self.status(),
+            insight: self.insight(),
             calls,
             telemetry: Telemetry::new(ops, metrics),
             signatures: SignatureCache::default(),
@@ -402,7 +424,7 @@ fn repairer(
     config: &Config,
     (raft, state, liveness, clock): (&Raft, &Arc<State>, &Arc<Liveness>, &Arc<ClusterClock>),
 ) -> Repairer {
-    let together_ms = (config.raw.down_after_ms / TOGETHER).max(TOGETHER_MS);
+    let together_ms = together_ms(config);
     let rules_of = move |repair: &RepairConfig| RepairRules {
         policy: Policy {
             together_ms,
@@ -530,4 +552,8 @@ async fn watch_leadership(raft: Raft, liveness: Arc<Liveness>) {
             return;
         }
     }
+}
+
+fn together_ms(config: &Config) -> u64 {
+    (config.raw.down_after_ms / TOGETHER).max(TOGETHER_MS)
 }

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use wmall_kv::StoreError;
-use wmall_proto::capacity::{
-    CapacityLevel, CapacityPlan, CapacityReport, Forecast, PlannedCapacity,
-};
-use wmall_proto::grade::{Grade, GradeCounts};
+use wmall_proto::capacity::{CapacityPlan, PlannedCapacity};
+use wmall_proto::grade::GradeCounts;
 use wmall_proto::health::Upkeep;
 use wmall_proto::health::{GatewayStatus, MEMBER_BEHIND};
 use wmall_proto::ids::ClusterId;
@@ -28,6 +26,7 @@ use crate::leader::{
     Volumes, refusing_groups, refusing_pools,
 };
 use crate::raft::Peers;
+use crate::summary::{outlook, summary};
 use crate::types::Raft;
 
 /// Milliseconds since its last response within which a member counts as running. A running member responds to
@@ -88,7 +87,7 @@ impl StatusSource {
             .collect())
     }
 
-    fn silent(&self, now: Instant) -> UnavailableDisks {
+    pub(crate) fn silent(&self, now: Instant) -> UnavailableDisks {
         self.liveness.silent(&self.state.topology(), now)
     }
 
@@ -152,7 +151,34 @@ impl StatusSource {
         }
     }
 
-    /// Predicts the effect of stopping the given data and metadata nodes. Fails if the remaining metadata
+    /// Removes the gateways from `stopped`. Fails if none would keep running.
+    fn without_gateways(
+        &self,
+        mut stopped: BTreeSet<NodeName>,
+    ) -> Result<BTreeSet<NodeName>, RpcError> {
+        let gateways = self.gateways().map_err(RpcError::internal)?;
+        let (named, others): (Vec<_>, Vec<_>) = gateways
+            .iter()
+            .partition(|gateway| stopped.contains(&gateway.name));
+        let is_covered = others
+            .iter()
+            .any(|other| other.report.is_some() && !other.is_down());
+        if !is_covered && named.iter().any(|gateway| !gateway.is_down()) {
+            let reason = "no gateway would keep running, so S3 clients would be cut off";
+            return Err(RpcError::new(ErrorCode::Unsafe, reason)
+                .hint("start another gateway first, or accept the outage"));
+        }
+
+        let topology = self.state.topology();
+        stopped.retain(|name| {
+            let is_node = topology.nodes.contains_key(name)
+                || topology.members.iter().any(|member| member.name == *name);
+            is_node || named.iter().all(|gateway| gateway.name != *name)
+        });
+        Ok(stopped)
+    }
+
+    /// Predicts the effect of stopping the given nodes and gateways. Fails if the remaining metadata
     /// nodes would have no quorum, since all reads and writes would then stop.
     pub(crate) fn stop_view(
         &self,
@@ -160,6 +186,7 @@ impl StatusSource {
         network: &NetworkStatus,
         now: Instant,
     ) -> Result<StopView, RpcError> {
+        let stopped = self.without_gateways(stopped)?;
         let voters: BTreeSet<u64> = self
             .raft
             .metrics()
@@ -285,6 +312,23 @@ impl StatusSource {
         })
     }
 
+    /// Returns the jobs on disks, newest first.
+    pub(crate) fn jobs(&self, wanted: fn(&Job) -> bool) -> Vec<JobView> {
+        let topology = self.state.topology();
+        let stuck_on = self.repairer.last_plan().stuck_on;
+        let view = |job: Job| {
+            let stuck = job.disks.iter().filter_map(|disk| stuck_on.get(disk)).sum();
+            job_view(&topology, job, stuck, self.clock.now_ms())
+        };
+        self.state
+            .jobs()
+            .into_iter()
+            .rev()
+            .filter(wanted)
+            .map(view)
+            .collect()
+    }
+
     /// Returns the state of the moves and the mirrors.
     pub(crate) fn upkeep(&self) -> Result<Upkeep, StoreError> {
         Ok(Upkeep {
@@ -303,7 +347,7 @@ impl StatusSource {
     ) -> Result<PlannedCapacity, RpcError> {
         let (topology, (_, counters)) = (self.state.topology(), self.state.counters());
         let space = Space::now(&topology, &counters, &self.liveness, now).changed(plan)?;
-        let capacity = space.report();
+        let capacity = wmall_placement::capacity(&space.disks, &space.pools);
         let forecast = space.forecast(
             &self.state,
             &self.mover.savings(),
@@ -486,7 +530,7 @@ impl StatusSource {
 }
 
 /// Returns a job with its progress. `stuck` is the number of slots on its disks that cannot be moved.
-pub(crate) fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -> JobView {
+fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -> JobView {
     let parts = job
         .disks
         .iter()
@@ -503,18 +547,6 @@ pub(crate) fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -
         stuck: if ended { 0 } else { stuck },
         eta_ms,
     }
-}
-
-/// Returns the unfinished jobs, newest first. Works on any member, so stuck slots are not counted.
-pub(crate) fn jobs_under_way(state: &State, now_ms: u64) -> Vec<JobView> {
-    let topology = state.topology();
-    let jobs = state
-        .jobs()
-        .into_iter()
-        .rev()
-        .filter(|job| !job.state.has_ended());
-    jobs.map(|job| job_view(&topology, job, 0, now_ms))
-        .collect()
 }
 
 /// The number of slots on a disk: in total, and dirty.
@@ -546,126 +578,4 @@ fn redundant_bytes(topology: &Topology, counters: &Counters) -> u64 {
             .map_or(0, |t| t.pool.scheme.stored_bytes(pool.bytes))
     };
     counters.pools.iter().map(of_pool).sum()
-}
-
-/// Returns the summary's sentence about the completeness ratio, or an empty string if the level is safe.
-fn fullness(capacity: &CapacityReport) -> String {
-    let ratio = match capacity.ratio_ppm {
-        CapacityReport::NO_ROOM_PPM => "there is no usable capacity".to_string(),
-        ppm => format!("the completeness ratio is {:.2}", ppm as f64 / 1e6),
-    };
-    match capacity.level {
-        CapacityLevel::Safe => String::new(),
-        CapacityLevel::Warning => format!(" Filling up: {ratio}; the alarm threshold is 0.70."),
-        CapacityLevel::Danger => format!(" Nearly full: {ratio}; writes stop at 0.90."),
-        CapacityLevel::WritesStopped => {
-            format!(" Full: {ratio}; only validators can write, up to 0.95.")
-        }
-        CapacityLevel::LedgerStopped => format!(" Full: {ratio}; all writes are rejected."),
-    }
-}
-
-/// Returns the summary's sentences about the days left until the capacity alarm, and about whether the data
-/// would fit without the largest node.
-fn outlook(capacity: &CapacityReport, forecast: Option<&Forecast>, now_ms: u64) -> String {
-    const DAY_MS: u64 = 86_400_000;
-    let days = match forecast {
-        Some(forecast) if capacity.level == CapacityLevel::Safe => {
-            match forecast.alarm_in_ms(now_ms) {
-                Some(ms) => {
-                    format!(
-                        " The completeness ratio will reach 0.70 in {} days at the earliest.",
-                        ms / DAY_MS
-                    )
-                }
-                None => " The completeness ratio is not growing.".into(),
-            }
-        }
-        _ => String::new(),
-    };
-    let largest = match &capacity.without_largest_node {
-        Some(loss)
-            if capacity.needed_bytes == 0 || loss.ratio_ppm < CapacityLevel::WRITES_STOP_PPM =>
-        {
-            format!(
-                " The data would still fit without the largest node, {}.",
-                loss.name
-            )
-        }
-        Some(loss) if loss.ratio_ppm >= CapacityReport::NO_ROOM_PPM => {
-            format!(
-                " Without {}, there would be too few nodes for the pools' redundancy schemes.",
-                loss.name
-            )
-        }
-        Some(loss) => {
-            format!(
-                " Without {}, the completeness ratio would be {:.2}.",
-                loss.name,
-                loss.ratio_ppm as f64 / 1e6
-            )
-        }
-        None => String::new(),
-    };
-    days + &largest
-}
-
-/// Returns the status summary: whether the data is safe and, if not, why.
-fn summary(chunks: &GradeCounts, nodes: &[NodeStatus], capacity: &CapacityReport) -> String {
-    let silent: Vec<&str> = nodes
-        .iter()
-        .filter(|n| n.state != NodeState::Up)
-        .map(|n| n.name.as_str())
-        .collect();
-    let mut because = match silent.len() {
-        0 => String::new(),
-        _ => format!(
-            " {} of {} data nodes are not responding: {}.",
-            silent.len(),
-            nodes.len(),
-            silent.join(", ")
-        ),
-    };
-    let disks = || {
-        let up = nodes
-            .iter()
-            .filter(|n| n.state == NodeState::Up && n.silent_ms.is_some());
-        up.flat_map(|n| n.disks.iter().map(move |d| (n, d)))
-    };
-    let named = |which: &dyn Fn(&DiskStatus) -> bool| {
-        let names = disks()
-            .filter(|(_, d)| which(d))
-            .map(|(n, d)| format!("{}/{}", n.name, d.name));
-        names.collect::<Vec<_>>().join(", ")
-    };
-    let failed = named(&|d| d.failed);
-    if !failed.is_empty() {
-        because += &format!(" Failed disks: {failed}.");
-    }
-    let full = named(&|d| !d.failed && !d.writable);
-    if !full.is_empty() {
-        because += &format!(" Full disks: {full}.");
-    }
-    let worst = chunks.worst();
-    let verdict = match worst {
-        Grade::Stable => "Safe: every chunk has all its pieces.".to_string(),
-        Grade::Warning => {
-            format!(
-                "Safe for now: {} chunks are missing a piece, but one more failure would not lose data.",
-                chunks.warning
-            )
-        }
-        Grade::Danger => format!(
-            "In danger: one more failure could lose {} chunks.",
-            chunks.danger
-        ),
-        Grade::Unavailable => {
-            format!(
-                "Unavailable: {} chunks cannot be read until their disks come back.",
-                chunks.unavailable
-            )
-        }
-        Grade::Lost => format!("Lost: {} chunks have too few pieces left.", chunks.lost),
-    };
-    verdict + &because + &fullness(capacity)
 }

@@ -84,9 +84,10 @@ pub struct Loss {
     Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct CapacityReport {
-    /// Completeness ratio (how full the cluster is): the larger of `overall_ppm` and `held_ppm`.
+    /// Completeness ratio (how full the cluster is): the larger of `overall_ppm` and `held_ppm`. While a
+    /// running cluster has too few nodes for a pool, it is `held_ppm`.
     pub ratio_ppm: u64,
-    /// Required bytes divided by usable bytes, in millionths.
+    /// Required bytes divided by usable bytes, in millionths. It is 1,000,000,000 if the nodes are too few for a pool.
     pub overall_ppm: u64,
     /// Bytes that the disks report as used divided by usable bytes, in millionths. Each node's report is
     /// capped at its share of the capacity.
@@ -116,6 +117,13 @@ pub struct CapacityReport {
 impl CapacityReport {
     /// Ratio that is reported when there is no usable capacity.
     pub const NO_ROOM_PPM: u64 = 1_000_000_000;
+
+    /// Whether the nodes in service are too few, or in too few zones, for a pool that has data.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn lacks_nodes(&self) -> bool {
+        self.overall_ppm >= Self::NO_ROOM_PPM
+    }
 
     /// Returns the ratio after `bytes` more are written.
     /// Internal and unstable.

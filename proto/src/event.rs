@@ -177,6 +177,16 @@ impl fmt::Display for EventKind {
             Self::PiecesBad { disk, pieces } => {
                 write!(f, "{disk} found {pieces} of its pieces missing or corrupt")
             }
+            // Leaders of earlier releases record this ratio.
+            Self::Capacity {
+                ratio_ppm: crate::capacity::CapacityReport::NO_ROOM_PPM..,
+                ..
+            } => {
+                write!(
+                    f,
+                    "too few data nodes are in service for a pool's redundancy scheme"
+                )
+            }
             Self::Capacity { level, ratio_ppm } => {
                 write!(
                     f,

@@ -22,6 +22,8 @@ pub use gateways::{
     gateway_health,
 };
 pub use processes::heard;
+#[doc(hidden)]
+pub use space::TOO_FEW_NODES;
 pub use spans::span;
 pub use table::TABLE;
 pub use upkeep::{MirrorReport, MirrorStatus, UPKEEP_CODES, Upkeep};
@@ -155,6 +157,7 @@ pub fn health_with(status: &ClusterStatus, others: &[Finding]) -> Vec<Finding> {
     };
     let mut findings: Vec<Finding> = TABLE
         .iter()
+        .chain([&TOO_FEW_NODES])
         .filter_map(finding)
         .chain(others.to_vec())
         .collect();

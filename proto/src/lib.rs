@@ -31,6 +31,8 @@ pub mod health;
 pub mod holdings;
 pub mod identity;
 pub mod ids;
+#[doc(hidden)]
+pub mod insight;
 pub mod job;
 pub mod join;
 pub mod layout;

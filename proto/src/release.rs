@@ -39,7 +39,7 @@ pub const LEVELS: &[(u32, &str)] = &[
     ),
     (
         8,
-        "mirrors with versions, repair from any good copy, expiry events, and joining through any metadata node",
+        "mirrors with versions, repair from any good copy, expiry events, usage history, and joining through any metadata node",
     ),
 ];
 
@@ -100,6 +100,10 @@ pub const MARKER_UNDO: u32 = 8;
 /// Internal and unstable.
 #[doc(hidden)]
 pub const LIFECYCLE_TEXT: u32 = 8;
+/// The first level with the history of usage, and with data nodes' activity.
+/// Internal and unstable.
+#[doc(hidden)]
+pub const INSIGHT: u32 = 8;
 
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;

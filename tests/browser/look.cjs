@@ -90,6 +90,15 @@ async function main() {
   const shown = Date.now() - ended;
   expect(await page.evaluate(() => document.activeElement.matches("#nodes [tabindex]")), "news take the focus away");
   console.error(`the end of data-1 is shown after ${shown} ms`);
+  // A screen of 1366 x 768 leaves about this much to the page.
+  await page.setViewportSize({ width: 1366, height: 660 });
+  for (const language of ["zh", "en"]) {
+    await page.click(`a[href="/language/${language}"]`);
+    await page.waitForSelector(`html[lang^="${language}"] .remedies`);
+    const hidden = await page.$$eval("h1, #chunks, .causes > :first-child, #capacity, #map, #services",
+      (all) => all.filter((one) => one.getBoundingClientRect().bottom > innerHeight).map((one) => one.id));
+    expect(hidden.length === 0, `${language}: not on the first screen: ${hidden}`);
+  }
   if (process.env.WMALL_SCREENSHOT) await page.screenshot({ path: process.env.WMALL_SCREENSHOT });
   // A stream that brings nothing and never ends.
   const deaf = await context.newPage();

@@ -117,6 +117,31 @@ def check_writable(world):
     expect(response.status == 200, "users can write", response.body)
 
 
+def check_first_finding(world, codes, node=None):
+    """Checks that health names an injected fault first, and that no consequence of it pages by itself."""
+    findings = [one for one in world.cluster.findings().values() if one["code"] not in EXPECTED_FINDINGS]
+    is_named = findings and findings[0]["code"] in codes and node in [None, *findings[0]["subjects"]]
+    expect(is_named, "the first finding names the fault", findings)
+
+    others = [one for one in findings if one["severity"] == "error" and not one["cause"] and one["code"] not in codes]
+    expect(not others, "one failure pages once", findings)
+
+
+def check_accounts(world, status, disks):
+    """Checks the byte accounts of a cluster in which every chunk is stable."""
+    capacity = world.cluster.json("capacity")
+    accounts = {account["kind"]: account["bytes"] for account in capacity["accounts"]}
+    on_disks = sum(disk["used_bytes"] for disk in capacity["disks"])
+    expect(accounts and sum(accounts.values()) == on_disks, "the accounts add up", f"{accounts}, {on_disks}")
+
+    # Each account of a coded pool rounds its shards up.
+    rounding = 20
+    pieces = sum(disk["used_bytes"] for disk in disks)
+    listed = pieces - accounts["unlisted"] - accounts["missing"]
+    expect(abs(listed - status["redundant_bytes"]) <= rounding, "each chunk counts once", f"{accounts}, {pieces}")
+    expect(accounts["missing"] >= -rounding, "the disks hold all that is counted", accounts)
+
+
 def settle(world, ignored=()):
     """Waits until every chunk is stable, users can write and health has no finding."""
 
@@ -130,6 +155,8 @@ def settle(world, ignored=()):
         expected = {*EXPECTED_FINDINGS, *ignored, *(EXPECTED_WHEN_FULL if world.settings.is_full else ())}
         findings = [finding for code, finding in world.cluster.findings().items() if code not in expected]
         expect(not findings, "findings clear", findings)
+        if not world.is_older:
+            check_accounts(world, status, disks)
         check_writable(world)
 
     eventually(check)

@@ -8,8 +8,8 @@ from registry import STEPS
 # The last words of the commands that change nothing.
 READING = {
     "audit", "bundle", "capacity", "check-config", "completions", "dashboard", "doctor", "events", "forecast", "get",
-    "grades", "health", "ls", "man", "ok-to-stop", "plan", "preflight", "proof", "review", "schemas", "share", "show",
-    "show-config", "status", "top", "verify", "verify-proof", "watch",
+    "grades", "health", "history", "ls", "man", "ok-to-stop", "plan", "preflight", "proof", "review", "schemas",
+    "share", "show", "show-config", "status", "top", "verify", "verify-proof", "watch",
 }
 
 # An entry also excuses its subcommands.

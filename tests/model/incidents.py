@@ -3,7 +3,7 @@
 import mmap
 import time
 
-from checks import check_everything, check_writable, settle
+from checks import check_everything, check_first_finding, check_writable, settle
 from cluster import printed_commands
 from failure import eventually, expect, require
 from objects import put
@@ -19,6 +19,29 @@ def kill_node(world, rng):
         eventually(lambda: check_writable(world))
         check_everything(world)
     world.cluster.control("start", [node])
+
+
+@incident()
+def diagnose(world, rng):
+    """Loses a node, perhaps beside a drain. The printed remedies must heal the cluster."""
+    settle(world)
+    members = world.cluster.named("metadata")[1:2]
+    node, other = rng.sample(world.cluster.named("data") + members, 2)
+    is_drained = not world.settings.is_full and not {node, other} & set(members)
+    if is_drained:
+        world.command(f"node drain {other} --yes")
+
+    world.cluster.control("kill", [node])
+    code = "MEMBERS_SILENT" if node in members else "NODES_DOWN"
+    eventually(lambda: check_first_finding(world, [code], node))
+
+    commands = [remedy["command"] for remedy in world.cluster.findings()[code]["remedies"]]
+    expect((f"wmall node undrain {other}" in commands) == is_drained, "a drained node is offered", commands)
+    for command in commands:
+        if command.startswith("systemctl restart"):
+            world.cluster.control("start", [command.partition("@")[2]])
+        else:
+            world.command(command.removeprefix("wmall "))
 
 
 @incident()
@@ -105,6 +128,8 @@ def lose_disks(world, rng):
     eventually(lambda: check_writable(world))
     finding = world.cluster.findings().get("CHUNKS_LOST")
     expect(finding, "a loss is reported")
+    if not world.is_older:
+        eventually(lambda: check_first_finding(world, ["CHUNKS_LOST"]))
 
     remedies = printed_commands(finding["advice"]) or ["mirror COPY BUCKET"]
     if len(nodes) == 4 and "--repair" in remedies[0]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from checks import (
     check_everything,
     check_file,
+    check_first_finding,
     check_offsite,
     check_writable,
     lock_of,
@@ -64,6 +65,9 @@ def lose_metadata(world, options):
 
     eventually(nodes_are_back)
     follow_finding(world, "VERSION_SKEW")
+    if not world.is_older:
+        # The backup may list chunks that have been deleted since.
+        eventually(lambda: check_first_finding(world, ["DELETION_HELD", "CHUNKS_LOST"]))
 
 
 def follow_finding(world, code):

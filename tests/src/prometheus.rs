@@ -146,7 +146,7 @@ impl Prometheus {
     /// Returns the names and codes of the alerts that Alertmanager would send: active, not inhibited or
     /// silenced.
     pub fn told(&self) -> BTreeSet<String> {
-        let path = "/api/v2/alerts?active=true&inhibited=false&silenced=false";
+        let path = "/api/v2/alerts?active=true&inhibited=false&silenced=false&receiver=morning%7Cpager%7Cdead-man";
         let body = http_get(&self.alerts, path).unwrap_or_default();
         let alerts: Value = serde_json::from_str(&body).unwrap_or_default();
         names_of(alerts.as_array().into_iter().flatten())

@@ -33,6 +33,7 @@ mod health;
 mod hostile;
 mod identity;
 mod input;
+mod insight;
 mod lifecycle;
 mod linearizable;
 mod lying;

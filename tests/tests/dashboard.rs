@@ -43,6 +43,8 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     for path in [
         "/",
         "/live",
+        "/capacity",
+        "/plan",
         "/nodes/data-1",
         "/buckets",
         "/buckets/b",
@@ -139,6 +141,16 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
             .page("/nodes/data-1")
             .contains("wmall node drain data-1")
     );
+    for reader in &left {
+        assert!(reader.page("/capacity").contains("data-4/disk-1"));
+        assert!(
+            reader
+                .page("/plan?lose=data-1%2C+data-2")
+                .contains("with these changes: too few nodes")
+        );
+        let (status, page) = reader.get("/plan?lose=%22%3E%3Cb%3E");
+        assert!(status == 422 && !page.contains("<b>"), "{page}");
+    }
     assert_eq!(reader.get("/nodes/data-9").0, 404);
     let bucket = reader.page("/buckets/b");
     assert!(
@@ -261,4 +273,31 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
     );
     assert!(output.status.success(), "{stdout}{stderr}");
     print!("{stderr}");
+}
+
+#[test]
+fn every_text_and_finding_has_a_translation() {
+    let root = wmall_tests::repository().join("metadata-node");
+    let catalogue = std::fs::read_to_string(root.join("insight/zh.tsv")).unwrap();
+    let chinese = std::collections::BTreeMap::from_iter(
+        catalogue.lines().filter_map(|line| line.split_once('\t')),
+    );
+    let files = ["insight/src", "dashboard/src", "dashboard/templates"]
+        .map(|directory| wmall_tests::fixture::files_below(&root.join(directory)));
+    let source = String::from_iter(
+        files
+            .concat()
+            .iter()
+            .map(|file| std::fs::read_to_string(file).unwrap()),
+    )
+    .replace("include_str!", "");
+
+    let calls = ["tr!(", "word("]
+        .into_iter()
+        .flat_map(|call| source.split(call).skip(1));
+    let texts = calls.filter_map(|rest| rest.trim_start().strip_prefix('"')?.split('"').next());
+    for english in texts.chain(wmall_client::finding_codes()) {
+        let places = chinese.get(english).map(|text| text.matches('{').count());
+        assert_eq!(places, Some(english.matches('{').count()), "{english}");
+    }
 }

@@ -104,7 +104,13 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     clocks
         .iter()
         .for_each(|clocks| clocks.set("data-2", "+20m"));
-    prometheus.wait_told("WmallChainAtRisk", true);
+    let only_the_cause_pages = || {
+        let told = prometheus.told();
+        prometheus.firing().contains("WmallChainAtRisk")
+            && told.contains("WmallPromiseBroken")
+            && !told.contains("WmallChainAtRisk")
+    };
+    wait_until("only the cause pages", LONG, only_the_cause_pages);
     let codes = |findings: Value| {
         findings
             .as_array()
@@ -115,6 +121,9 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     };
     assert!(codes(cluster.json_any(&["health"])).contains(&"CHAIN_AT_RISK".into()));
     prometheus.wait_told("VALIDATORS_SILENT", true);
+    // A muted cause hides no consequence.
+    cluster.run(&["health", "mute", "VALIDATORS_SILENT", "--ttl", "1h"]);
+    prometheus.wait_told("WmallChainAtRisk", true);
     cluster.run(&["health", "mute", "CHAIN_AT_RISK", "--ttl", "1h"]);
     prometheus.wait_told("WmallChainAtRisk", false);
     cluster.run(&["health", "unmute", "CHAIN_AT_RISK"]);

@@ -240,7 +240,7 @@ pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
 /// Formats a ratio given in millionths, with two decimal places.
 pub(crate) fn ratio(ppm: u64) -> String {
     if ppm >= CapacityReport::NO_ROOM_PPM {
-        "no usable capacity".into()
+        "too few nodes".into()
     } else {
         format!("{:.2}", ppm as f64 / 1e6)
     }

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use wmall_chain_runtime::Message;
 use wmall_pages::Language;
+pub(crate) use wmall_pages::translation::prefers_chinese;
 
 static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     include_str!("../assets/zh.tsv")
@@ -22,19 +23,6 @@ tokio::task_local! {
 
 pub(crate) fn is_chinese() -> bool {
     IS_CHINESE.try_with(|is| *is).unwrap_or(false)
-}
-
-/// Whether an `Accept-Language` header ranks Chinese above English.
-pub(crate) fn prefers_chinese(header: &str) -> bool {
-    let ranked = header.split(',').rev().filter_map(|item| {
-        let (tag, weight) = item.split_once(';').unwrap_or((item, "q=1"));
-        let weight = (weight.trim().strip_prefix("q=")?.parse::<f32>().ok()? * 1000.0) as u16;
-        let language = tag.trim().split('-').next()?.to_ascii_lowercase();
-        (weight > 0 && ["en", "zh"].contains(&language.as_str())).then_some((weight, language))
-    });
-    ranked
-        .max_by_key(|(weight, _)| *weight)
-        .is_some_and(|(_, language)| language == "zh")
 }
 
 pub(crate) fn current() -> Language {
@@ -67,19 +55,9 @@ pub(crate) fn message(english: &Message) -> Message {
     }
 }
 
-/// Translates a template and fills it in. A translation can number its places, from `{0}` on.
+/// Translates a template and fills it in.
 pub(crate) fn fill(template: &str, values: &[String]) -> String {
-    let piece = |(at, piece): (usize, &str)| match piece.split_once('}') {
-        Some((number, rest)) => {
-            values
-                .get(number.parse().unwrap_or(at - 1))
-                .cloned()
-                .unwrap_or_default()
-                + rest
-        }
-        None => piece.into(),
-    };
-    word(template).split('{').enumerate().map(piece).collect()
+    wmall_pages::translation::fill(word(template), values)
 }
 
 /// Like `format!` with plain `{}`, in the request's language.

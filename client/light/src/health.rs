@@ -350,6 +350,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(CHAIN_NETWORK.codes)
         .chain(crate::backlog::BACKLOG_CODES)
         .chain([crate::backlog::BACKING_UNREACHABLE, MAILBOX_FAILING])
+        .chain([wmall_proto::health::TOO_FEW_NODES.code])
         .collect()
 }
 

@@ -18,11 +18,11 @@ function showSilence(isSilent) {
 
 // Keeps the reader's place: the focus, and how far tables are scrolled.
 function replace(shown, section) {
-  const places = [...shown.querySelectorAll(FOCUSABLE)].map((old) => [old === document.activeElement, old.scrollLeft]);
+  const places = [...shown.querySelectorAll(FOCUSABLE)].map((old) => [old === document.activeElement, old.scrollLeft, old.scrollTop]);
   shown.replaceWith(document.adoptNode(section));
   section.querySelectorAll(FOCUSABLE).forEach((element, at) => {
-    const [hasFocus, scrolled] = places[at] ?? [];
-    if (scrolled) element.scrollLeft = scrolled;
+    const [hasFocus, left, top] = places[at] ?? [];
+    if (left || top) element.scrollTo(left, top);
     if (hasFocus) element.focus({ preventScroll: true });
   });
 }

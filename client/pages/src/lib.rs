@@ -5,6 +5,8 @@
 mod document;
 mod form;
 mod plot;
+#[doc(hidden)]
+pub mod translation;
 
 use askama::Template;
 use time::OffsetDateTime;

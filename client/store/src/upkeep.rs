@@ -22,6 +22,20 @@ impl Client {
         }
     }
 
+    /// Returns a report for operators as JSON, or `None` if the cluster runs an earlier release.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn insight(
+        &self,
+        query: wmall_proto::insight::InsightQuery,
+    ) -> Result<Option<String>, ClientError> {
+        match self.read_if_known(Query::Insight(query)).await? {
+            Some(QueryReply::Insight(json)) => Ok(Some(json)),
+            Some(_) => Err(unexpected().into()),
+            None => Ok(None),
+        }
+    }
+
     /// Returns the moves and the mirrors. A cluster of an earlier release has none.
     pub async fn upkeep(&self) -> Result<Upkeep, ClientError> {
         match self.read_if_known(Query::Upkeep).await? {

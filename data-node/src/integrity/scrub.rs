@@ -139,7 +139,13 @@ impl Scrubber {
                     disk.found_bad(key, at);
                 }
                 // A piece that was deleted meanwhile is not an error.
-                Ok(Ok(_)) => self.metrics.pieces.inc(),
+                Ok(Ok(_)) => {
+                    let piece = disk.locate(&key).ok().flatten();
+                    self.metrics.pieces.inc();
+                    self.metrics
+                        .bytes
+                        .inc_by(piece.map_or(0, |piece| piece.length.into()));
+                }
                 Ok(Err(_)) | Err(_) => return None,
             }
             place.after = Some((key.pool.0, key.chunk));

@@ -86,6 +86,7 @@ impl Service {
             .await?;
         while let Some((part, room)) = next.take() {
             at += part.len() as u32;
+            self.activity.count_read(holder.role, part.len());
             let sending = async {
                 let sent = replier.write(part).await;
                 drop(room);
@@ -132,6 +133,7 @@ impl Service {
             .start(Response::ReadBatch(pieces.iter().map(length).collect()))
             .await?;
         for piece in pieces.into_iter().flatten() {
+            self.activity.count_read(holder.role, piece.len());
             replier.write(piece).await?;
         }
         Ok(())

@@ -69,15 +69,23 @@ pub async fn run(
         ))
     })?;
     let outcome = scenes(&mut devnet, &files, say).await;
-    let down = devnet.down();
+    let outcome = match outcome.and(devnet.down()) {
+        Ok(()) => crate::demo_repair::run(&folder.join("repair"), binary, say).await,
+        failed => failed,
+    };
     if is_own {
         let _ = fs::remove_dir_all(folder);
     }
     outcome?;
-    down?;
+
     say(&format!(
         "Demo finished in {:.1} s. All nodes are stopped and the demo's data is deleted.",
         started.elapsed().as_secs_f64()
+    ));
+    say(&format!(
+        "To open the dashboard of a cluster of your own, run:\n   {0} devnet up --dir /tmp/net --detach\n   \
+         {0} --config /tmp/net/client.toml dashboard",
+        binary.display()
     ));
     Ok(())
 }

@@ -13,6 +13,7 @@ mod cluster;
 pub mod demo;
 mod demo_chain;
 mod demo_points;
+mod demo_repair;
 mod equity;
 mod error;
 mod explorer;

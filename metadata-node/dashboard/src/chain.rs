@@ -2,7 +2,7 @@
 
 use askama::Template;
 
-use crate::{Head, render, words};
+use crate::{Head, render, tr, words};
 
 /// A validator and its most recent status.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +119,7 @@ fn row(validator: &Validator) -> ValidatorRow {
         class,
         heights: [answer.height, answer.final_height, answer.persisted_height]
             .map(|h| h.to_string()),
-        connected: format!("{} of {}", answer.connected.0, answer.connected.1),
+        connected: tr!("{} of {}", answer.connected.0, answer.connected.1),
     }
 }
 
@@ -135,7 +135,7 @@ struct Page<'a> {
 /// Renders the page of a block.
 pub fn block_page(head: Head<'_>, block: &BlockFacts) -> String {
     render(&Page {
-        title: format!("Block {}", block.height),
+        title: tr!("Block {}", block.height),
         head,
         block,
         at: words::at(block.at_ms),

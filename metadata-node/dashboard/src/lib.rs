@@ -7,37 +7,55 @@
 
 #![warn(missing_docs)]
 
+mod capacity;
 mod chain;
 mod chart;
 mod file;
+mod findings;
+mod html;
+mod map;
 mod message;
 mod network;
 mod node;
 mod objects;
 mod overview;
+mod services;
 mod traffic;
-mod words;
 
 #[cfg(test)]
 mod tests;
 
+use wmall_insight::language::{is_chinese, word};
+use wmall_insight::{tr, words};
 use wmall_proto::status::ClusterStatus;
 
+#[doc(hidden)]
+pub use capacity::{capacity_page, plan_page};
 pub use chain::{BlockFacts, Validator, ValidatorAnswer, block_page};
 pub use file::{FileFacts, file_page};
 pub use message::message_page;
 pub use network::network_page;
 pub use node::node_page;
+#[doc(hidden)]
+pub use objects::bucket_usage_page;
 pub use objects::{bucket_page, buckets_page};
+#[doc(hidden)]
+pub use overview::FirstPage;
 pub use overview::{
     Overview, overview_page, overview_page_with, overview_sections, overview_sections_with,
 };
 pub use traffic::{TRAFFIC_SPAN_MS, Traffic};
 use wmall_pages::render;
 pub use wmall_pages::{
-    Block, Card, Cell, Document, Field, Form, Frame, Plot, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH,
-    Shape, show_time,
+    Block, Card, Cell, Document, Field, Form, Frame, Plot, SCRIPT, SCRIPT_PATH, STYLE_PATH, Shape,
+    show_time,
 };
+
+/// The style sheet, served at [`STYLE_PATH`].
+pub const STYLE: &str = concat!(
+    include_str!("../../../client/pages/assets/style.css"),
+    include_str!("../dashboard.css")
+);
 
 /// URL path of the stream of live updates for the overview.
 pub const LIVE_PATH: &str = "/live";
@@ -61,12 +79,16 @@ const STALE_STATUS_MS: u64 = 5_000;
 impl Head<'_> {
     fn banner(&self) -> Option<String> {
         let old = words::span(self.age_ms);
-        (self.age_ms > STALE_STATUS_MS)
-            .then(|| format!("This node cannot reach a leader. The status below is {old} old."))
+        (self.age_ms > STALE_STATUS_MS).then(|| {
+            tr!(
+                "This node cannot reach a leader. The status below is {} old.",
+                old
+            )
+        })
     }
 }
 
-/// One point of the history that each metadata node keeps for the chart and for repair estimates.
+/// One point of the chart of the completeness ratio.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
     /// Time of the sample, in milliseconds since the Unix epoch.

@@ -16,7 +16,7 @@ struct Network<'a> {
 /// Renders the round trip, loss and MTU of each link.
 pub fn network_page(head: Head<'_>, links: &[&Link]) -> String {
     render(&Network {
-        title: "Network",
+        title: crate::word("Network"),
         head,
         links,
     })

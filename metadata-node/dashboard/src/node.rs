@@ -1,9 +1,10 @@
 //! The page of a data node and its disks.
 
 use askama::Template;
+use wmall_insight::tables::Table;
 use wmall_proto::status::{DiskStatus, NodeState, NodeStatus};
 
-use crate::{Head, render, words};
+use crate::{Head, render, tr, word, words};
 
 /// A data node's row in a table.
 pub(crate) struct NodeRow {
@@ -53,22 +54,22 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
         NodeState::Down => ("◆", "danger"),
     };
     let maintenance = if node.maintenance_until_ms.is_some() {
-        ", in maintenance"
+        word(", in maintenance")
     } else {
         ""
     };
     let draining = if node.disks.iter().any(|disk| disk.draining) {
-        ", draining"
+        word(", draining")
     } else {
         ""
     };
     NodeRow {
         name: node.name.to_string(),
-        state: format!("{}{maintenance}{draining}", node.state.as_str()),
+        state: format!("{}{maintenance}{draining}", word(node.state.as_str())),
         icon,
         class,
         address: node.address.to_string(),
-        used: format!(
+        used: tr!(
             "{} of {}",
             words::bytes(node.sum(|disk| disk.used_bytes)),
             words::bytes(node.sum(|disk| disk.capacity_bytes))
@@ -78,19 +79,50 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
     }
 }
 
-fn disk_row(disk: &DiskStatus) -> DiskRow {
-    let state = match disk {
-        disk if disk.quarantined => "quarantined",
-        disk if disk.failed => "failed",
-        disk if disk.draining => "draining",
-        disk if !disk.writable => "not writable",
-        _ => "ok",
+pub(crate) fn nodes(all: &[NodeStatus]) -> Table {
+    let row = |node: &NodeStatus| {
+        let NodeRow {
+            name,
+            state,
+            icon,
+            address,
+            used,
+            preallocated,
+            missing,
+            ..
+        } = node_row(node);
+        vec![
+            name,
+            format!("{icon} {state}"),
+            node.zone.to_string(),
+            used,
+            preallocated,
+            missing.to_string(),
+            address,
+        ]
     };
+    Table::new(
+        word("node|state|zone|used|preallocated|missing pieces|address"),
+        all.iter().map(row),
+    )
+}
+
+pub(crate) fn disk_state(disk: &DiskStatus) -> &'static str {
+    match disk {
+        disk if disk.quarantined => word("quarantined"),
+        disk if disk.failed => word("failed"),
+        disk if disk.draining => word("draining"),
+        disk if !disk.writable => word("not writable"),
+        _ => word("ok"),
+    }
+}
+
+fn disk_row(disk: &DiskStatus) -> DiskRow {
     DiskRow {
         name: disk.name.clone(),
-        state,
+        state: disk_state(disk),
         weight: disk.weight,
-        used: format!(
+        used: tr!(
             "{} of {}",
             words::bytes(disk.used_bytes),
             words::bytes(disk.capacity_bytes)
@@ -112,7 +144,7 @@ pub fn node_page(head: Head<'_>, name: &str) -> Option<String> {
         .find(|node| node.name.as_str() == name)?;
     let heard = node
         .silent_ms
-        .map_or_else(|| "not yet".into(), |ms| format!("{} ago", words::span(ms)));
+        .map_or_else(|| tr!("not yet"), |ms| tr!("{} ago", words::span(ms)));
     Some(render(&Page {
         title: node.name.to_string(),
         head,
@@ -121,7 +153,7 @@ pub fn node_page(head: Head<'_>, name: &str) -> Option<String> {
         release: node
             .release
             .as_ref()
-            .map_or_else(|| "unknown".into(), ToString::to_string),
+            .map_or_else(|| tr!("unknown"), ToString::to_string),
         heard,
         disks: node.disks.iter().map(disk_row).collect(),
     }))

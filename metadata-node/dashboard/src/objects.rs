@@ -1,19 +1,21 @@
 //! The pages that list buckets and the objects in a bucket.
 
 use askama::Template;
+use wmall_insight::tables;
+use wmall_insight::usage::BucketUsage;
 use wmall_proto::BucketName;
 use wmall_proto::file::ObjectEntry;
 use wmall_proto::pool::Bucket;
 
-use crate::{Head, render, words};
+use crate::{Head, html, render, word, words};
 
 #[derive(Template)]
 #[template(path = "buckets.html")]
 struct Buckets<'a> {
     title: &'static str,
     head: Head<'a>,
-    buckets: Vec<(String, u64, String, String)>,
-    more: bool,
+    table: String,
+    next: Option<&'a BucketName>,
 }
 
 struct ObjectRow {
@@ -37,24 +39,22 @@ struct Objects<'a> {
 
 /// Renders one page of the buckets. `more` indicates that another page follows.
 pub fn buckets_page(head: Head<'_>, buckets: &[Bucket], more: bool) -> String {
-    let row = |bucket: &Bucket| {
-        let retention = match bucket.rules.retention_ms {
-            0 => "none".into(),
-            wmall_proto::pool::RETAIN_FOREVER_MS => "forever".into(),
-            ms => words::span(ms),
-        };
-        (
-            bucket.name.to_string(),
-            bucket.objects,
-            words::bytes(bucket.bytes),
-            retention,
+    let usage = |bucket: &Bucket| {
+        BucketUsage::of(
+            bucket,
+            head.status.pools.iter().find(|pool| pool.id == bucket.pool),
         )
     };
+    bucket_usage_page(head, &Vec::from_iter(buckets.iter().map(usage)), more)
+}
+
+/// Like [`buckets_page`], with rules, growth and mirrors. Internal and unstable.
+pub fn bucket_usage_page(head: Head<'_>, buckets: &[BucketUsage], more: bool) -> String {
     render(&Buckets {
-        title: "Buckets",
+        title: word("Buckets"),
         head,
-        more,
-        buckets: buckets.iter().map(row).collect(),
+        table: html::table(&tables::buckets(buckets), Some("/buckets/")),
+        next: buckets.last().filter(|_| more).map(|last| &last.name),
     })
 }
 

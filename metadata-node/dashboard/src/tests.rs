@@ -56,12 +56,13 @@ fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
 fn overview_shows_the_status_and_loads_nothing_external() {
     let text = page(&status(), &[], 0);
     for wanted in [
-        "<h1 class=\"warning\"><span aria-hidden=\"true\">▲</span> Safe: &#60;all&#62; is well",
-        "Completeness ratio: 0.60 (safe), 60% full",
+        "▲</span> Data is safe, with reduced redundancy",
+        "Safe: &#60;all&#62; is well",
+        "Completeness ratio: 0.60",
         "<strong>10</strong> stable",
         "<strong>3</strong> warning",
         "CHUNKS_DEGRADED",
-        "20 slots moving, 30 waiting.",
+        "20 slots moving, 30 waiting",
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
@@ -75,56 +76,41 @@ fn overview_shows_the_status_and_loads_nothing_external() {
 }
 
 #[test]
-fn the_end_of_repairs_follows_from_how_fast_they_were() {
-    let before = Sample {
-        at_ms: NOW - 60_000,
-        slots: 100,
-        ..Sample::of(&status())
-    };
-    // Fifty slots finished in one minute, and fifty remain.
-    assert!(page(&status(), &[before], 0).contains("done in about 60 s"));
-}
-
-#[test]
-fn forecast_line_is_clipped_at_the_top_of_the_chart() {
-    let peers = PeerAdvice {
-        peer_bytes: 1,
-        now: None,
-        in_90_days: None,
-    };
-    let crossing = Crossing {
+fn chart_leads_from_the_history_to_the_alarm() {
+    const DAY_MS: u64 = 86_400_000;
+    let alarm = Crossing {
         ratio_ppm: 700_000,
         reached: false,
-        p50_ms: None,
-        p90_ms: Some(NOW + 864_000_000),
+        p50_ms: Some(NOW + 45 * DAY_MS),
+        p90_ms: Some(NOW + 10 * DAY_MS),
     };
-    let forecast = |growth_per_day| Forecast {
+    let mut status = status();
+    status.forecast = Some(Forecast {
         samples: 9,
         span_ms: 1,
-        growth_per_day,
-        growth_per_day_p90: growth_per_day,
-        crossings: vec![crossing.clone()],
-        peers: peers.clone(),
+        growth_per_day: 1,
+        growth_per_day_p90: 1,
+        crossings: vec![alarm],
+        peers: PeerAdvice {
+            peer_bytes: 1,
+            now: None,
+            in_90_days: None,
+        },
+    });
+    let earlier = Sample {
+        at_ms: NOW - 30 * DAY_MS,
+        ratio_ppm: 500_000,
+        slots: 0,
     };
-    let with = |growth| {
-        page(
-            &ClusterStatus {
-                forecast: Some(forecast(growth)),
-                ..status()
-            },
-            &[],
-            0,
-        )
-    };
-    let slow = with(1);
-    assert!(
-        slow.contains("forecast 0.69 in 90 days") && slow.contains(" 720.0,"),
-        "{slow}"
-    );
-    assert!(slow.contains("reached within 10 d"), "{slow}");
-    // The ratio rises by 0.50 to the top of the chart in about 45 days, half of the forecast period.
-    let fast = with(11);
-    assert!(fast.contains(" 541.8,0.0"), "{fast}");
+
+    let text = page(&status, &[earlier], 0);
+    for wanted in [
+        "0.0,50.0 50,40.0",
+        "50,40.0 100,20.0",
+        "expected on 2026-02-06, and on 2026-01-02",
+    ] {
+        assert!(text.contains(wanted), "{wanted}: {text}");
+    }
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! The overview's charts of throughput and latency.
 
+use wmall_insight::work::Activity;
+use wmall_pages::{Plot, Shape};
 use wmall_proto::status::ClusterStatus;
 
-use wmall_pages::{Plot, Shape};
+use crate::word;
 
 /// The shortest time that the charts cover, in milliseconds.
 const MIN_SPAN_MS: u64 = 300_000;
@@ -72,7 +74,7 @@ pub(crate) fn charts(readings: &[Traffic], now_ms: u64) -> [String; 4] {
     }
     [
         chart(
-            "new data in the cluster, net of deletions",
+            word("new data in the cluster, net of deletions"),
             "MiB/s",
             |old, new| {
                 new.stored_bytes.saturating_sub(old.stored_bytes) as f64
@@ -81,15 +83,56 @@ pub(crate) fn charts(readings: &[Traffic], now_ms: u64) -> [String; 4] {
             },
         ),
         chart(
-            "reads and writes of metadata at this node",
-            "per second",
+            word("reads and writes of metadata at this node"),
+            word("per second"),
             |old, new| (new.requests - old.requests) as f64 / seconds(old, new),
         ),
-        chart("metadata requests at this node, mean", "ms", |old, new| {
-            (new.request_micros - old.request_micros) as f64
-                / 1e3
-                / (new.requests - old.requests).max(1) as f64
+        chart(
+            word("metadata requests at this node, mean"),
+            "ms",
+            |old, new| {
+                (new.request_micros - old.request_micros) as f64
+                    / 1e3
+                    / (new.requests - old.requests).max(1) as f64
+            },
+        ),
+        chart(word("slowest disk"), "ms", |_, new| {
+            new.slowest_disk_ms as f64
         }),
-        chart("slowest disk", "ms", |_, new| new.slowest_disk_ms as f64),
     ]
+}
+
+/// Renders the charts of the whole cluster: clients' traffic, and repair and scrubbing.
+pub(crate) fn activity_charts(rounds: &[Activity], now_ms: u64) -> [String; 2] {
+    let first = rounds
+        .first()
+        .map_or(now_ms, |first| first.at_ms)
+        .min(now_ms.saturating_sub(MIN_SPAN_MS));
+    let series = |name, rate: fn(&Activity) -> u64| {
+        let points = rounds
+            .iter()
+            .map(|one| (one.at_ms, rate(one) as f64 / f64::from(1 << 20)));
+        (name, points.collect())
+    };
+
+    let pairs = [
+        vec![
+            series(word("read"), |one| one.read),
+            series(word("written"), |one| one.written),
+        ],
+        vec![
+            series(word("repaired or moved"), |one| one.repaired),
+            series(word("scrubbed"), |one| one.scrubbed),
+        ],
+    ];
+    pairs.map(|series| {
+        Plot {
+            key: "activity",
+            unit: "MiB/s".into(),
+            shape: Shape::Line,
+            span_ms: (first, now_ms),
+            series,
+        }
+        .html()
+    })
 }

@@ -37,7 +37,10 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    fn room(&self) -> u64 {
+    /// Returns the bytes that pieces may take.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn room(&self) -> u64 {
         self.max_bytes.saturating_sub(self.reserved_bytes)
     }
 }
@@ -51,8 +54,8 @@ pub struct PoolNeed {
     pub bytes: u64,
 }
 
-/// Returns the bytes of live pieces that the pools need at full redundancy.
-fn live_bytes(pools: &[PoolNeed]) -> u64 {
+/// Returns the bytes of live pieces that the pools need at full redundancy. Internal and unstable.
+pub fn live_bytes(pools: &[PoolNeed]) -> u64 {
     pools
         .iter()
         .map(|p| p.scheme.stored_bytes(p.bytes))
@@ -100,6 +103,25 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
         without_largest_node: largest_loss(&counting, pools, needed_bytes, |d| d.node.to_string()),
         without_largest_zone: largest_loss(&counting, pools, needed_bytes, |d| d.zone.to_string()),
     }
+}
+
+/// Like [`capacity`], but too few nodes for a scheme do not make the cluster look full: the ratio is then the fill
+/// level of the remaining disks. Internal and unstable.
+pub fn running_capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
+    let mut report = capacity(disks, pools);
+    if report.total_bytes == 0 {
+        let counting = Vec::from_iter(disks.iter().filter(|disk| disk.counts));
+        report.total_bytes = UsableSpace::of(&counting, &[]).total_bytes;
+        report.ratio_ppm = report.held_ppm;
+        report.level = report.level.min(CapacityLevel::of(report.held_ppm));
+    }
+    report
+}
+
+/// Returns the disk space that a scheme can use under the zone rule. Internal and unstable.
+pub fn usable_bytes(disks: &[DiskSpace], scheme: Scheme) -> u64 {
+    let counting = Vec::from_iter(disks.iter().filter(|disk| disk.counts));
+    UsableSpace::of(&counting, &[PoolNeed { scheme, bytes: 0 }]).total_bytes
 }
 
 /// Maps the two ratios to a capacity level. If a scheme does not fit on the nodes that are up, the level is
@@ -158,8 +180,8 @@ fn reported_fill_ppm(disks: &[&DiskSpace]) -> u64 {
 }
 
 /// Returns `needed / total` in parts per million, capped at `NO_ROOM_PPM`. That value, which is above 100%,
-/// also stands for zero capacity.
-fn to_ppm(needed: u64, total: u64) -> u64 {
+/// also stands for zero capacity. Internal and unstable.
+pub fn to_ppm(needed: u64, total: u64) -> u64 {
     const MILLION: u128 = 1_000_000;
     match (needed, total) {
         (0, _) => 0,

@@ -49,56 +49,108 @@ pub fn forecast_with(
     now_ms: u64,
 ) -> Option<Forecast> {
     let last = samples.last()?;
-    if samples.len() < MIN_SAMPLES || last.needed_bytes == 0 || space.report.ratio_ppm == 0 {
+    if last.needed_bytes == 0 || space.report.ratio_ppm == 0 {
         return None;
     }
-    let windows = [30 * DAY, 7 * DAY].map(|days| slopes(gross, last.at_ms.saturating_sub(days)));
-    let [long, short] = &windows;
-    let p50 = percentile(long, 50)?;
-    let p90 = percentile(long, 90)?
-        .max(percentile(short, 90).unwrap_or(p50))
-        .max(p50);
-    let span_ms = last.at_ms.saturating_sub(samples[0].at_ms);
-    let crossing = |ratio_ppm: u64| {
-        let reached = space.report.ratio_ppm >= ratio_ppm;
-        // Assume that the ratio grows in proportion to the stored bytes.
-        let full = last.needed_bytes as f64 * ratio_ppm as f64 / space.report.ratio_ppm as f64;
-        let left = full - last.needed_bytes as f64;
-        let at = |slope: f64| {
-            let ms = if reached {
-                None
-            } else {
-                savings.time_to_grow(left, slope * DAY as f64, span_ms)
+
+    Trend::of(gross, savings)?.forecast(last.needed_bytes, space, now_ms.max(last.at_ms))
+}
+
+/// How fast the needed bytes grow. Internal and unstable.
+#[derive(Debug, Clone, Default)]
+pub struct Trend {
+    samples: u32,
+    span_ms: u64,
+    /// The median, in bytes per day and before the savings.
+    pub per_day: f64,
+    per_day_p90: f64,
+    savings: Savings,
+}
+
+impl Trend {
+    /// Estimates the trend. Returns `None` if there are too few samples.
+    pub fn of(samples: &[UsageSample], savings: &Savings) -> Option<Self> {
+        let last = samples.last().filter(|_| samples.len() >= MIN_SAMPLES)?;
+        let [long, short] =
+            [30 * DAY, 7 * DAY].map(|days| slopes(samples, last.at_ms.saturating_sub(days)));
+        let p50 = percentile(&long, 50)?;
+        let p90 = percentile(&long, 90)?.max(percentile(&short, 90).unwrap_or(p50));
+
+        Some(Self {
+            samples: samples.len() as u32,
+            span_ms: last.at_ms.saturating_sub(samples[0].at_ms),
+            per_day: p50 * DAY as f64,
+            per_day_p90: p90 * DAY as f64,
+            savings: savings.clone(),
+        })
+    }
+
+    /// Adds a constant growth.
+    pub fn raise(&mut self, per_day: f64) {
+        self.per_day += per_day;
+        self.per_day_p90 += per_day;
+    }
+
+    /// Returns the milliseconds until the needed bytes have grown by `bytes`, if that is within 100 years.
+    pub fn time_to_grow(&self, bytes: f64) -> Option<u64> {
+        self.savings.time_to_grow(bytes, self.per_day, self.span_ms)
+    }
+
+    /// Returns the most by which the needed bytes exceed today's within this time.
+    pub fn peak_growth(&self, within_ms: u64) -> f64 {
+        let days = self
+            .savings
+            .daily_growth(self.per_day, self.span_ms)
+            .take(within_ms.div_ceil(DAY) as usize);
+        let sums = days.scan(0.0, |sum, growth| {
+            *sum += growth;
+            Some(*sum)
+        });
+        sums.fold(0.0, f64::max)
+    }
+
+    /// Projects the trend from `needed_bytes`.
+    pub fn forecast(&self, needed_bytes: u64, space: Space<'_>, now_ms: u64) -> Option<Forecast> {
+        let report = space.report;
+        let crossing = |ratio_ppm: u64| {
+            let reached = report.ratio_ppm >= ratio_ppm;
+            let left =
+                report.total_bytes as f64 * ratio_ppm.saturating_sub(report.ratio_ppm) as f64 / 1e6;
+            let at = |per_day| {
+                let ms = self.savings.time_to_grow(left, per_day, self.span_ms);
+                ms.filter(|_| !reached).map(|ms| now_ms + ms)
             };
-            ms.map(|ms| now_ms.max(last.at_ms) + ms)
+            Crossing {
+                ratio_ppm,
+                reached,
+                p50_ms: at(self.per_day),
+                p90_ms: at(self.per_day_p90),
+            }
         };
-        Crossing {
-            ratio_ppm,
-            reached,
-            p50_ms: at(p50),
-            p90_ms: at(p90),
-        }
-    };
-    let growth = savings
-        .daily_growth(p50 * DAY as f64, span_ms)
-        .take(90)
-        .sum::<f64>()
-        .max(0.0)
-        / last.needed_bytes as f64;
-    Some(Forecast {
-        samples: samples.len() as u32,
-        span_ms,
-        growth_per_day: (p50 * DAY as f64) as i64,
-        growth_per_day_p90: (p90 * DAY as f64) as i64,
-        crossings: [
-            CapacityLevel::WARNING_PPM,
-            CapacityLevel::DANGER_PPM,
-            1_000_000,
-        ]
-        .map(crossing)
-        .into(),
-        peers: peers(space, growth)?,
-    })
+
+        Some(Forecast {
+            samples: self.samples,
+            span_ms: self.span_ms,
+            growth_per_day: self.per_day as i64,
+            growth_per_day_p90: self.per_day_p90 as i64,
+            crossings: [
+                CapacityLevel::WARNING_PPM,
+                CapacityLevel::DANGER_PPM,
+                1_000_000,
+            ]
+            .map(crossing)
+            .into(),
+            peers: peers(
+                space,
+                self.peak_growth(90 * DAY) / needed_bytes.max(1) as f64,
+            )?,
+        })
+    }
+}
+
+/// Returns the median growth of any series, in bytes per day. Internal and unstable.
+pub fn median_growth(samples: &[UsageSample]) -> Option<i64> {
+    Trend::of(samples, &Savings::default()).map(|trend| trend.per_day as i64)
 }
 
 /// Returns the sorted slopes, in bytes per millisecond, between pairs of samples since `since_ms`. Pairs that
@@ -131,17 +183,22 @@ fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
         .copied()
 }
 
-/// Returns how many nodes of the median size must be added to be below the warning level, both now and after
-/// the data has grown by the fraction `growth`.
-fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
+/// Returns the median size of the nodes that count. Internal and unstable.
+pub fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
     let mut nodes: BTreeMap<&NodeName, u64> = BTreeMap::new();
-    for disk in space.disks.iter().filter(|d| d.counts) {
+    for disk in disks.iter().filter(|d| d.counts) {
         let bytes = nodes.entry(&disk.node).or_default();
         *bytes = bytes.saturating_add(disk.max_bytes);
     }
     let mut sizes: Vec<u64> = nodes.into_values().collect();
     sizes.sort_unstable();
-    let peer_bytes = *sizes.get(sizes.len() / 2)?;
+    sizes.get(sizes.len() / 2).copied()
+}
+
+/// Returns how many nodes of the median size must be added to be below the warning level, both now and after
+/// the data has grown by the fraction `growth`.
+fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
+    let peer_bytes = median_node_bytes(space.disks)?;
     let grown: Vec<PoolNeed> = space
         .pools
         .iter()
@@ -159,16 +216,25 @@ fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
     })
 }
 
-/// Returns how many nodes of `peer_bytes` must be added to be below the warning level, or `None` if
-/// `MAX_PEERS` is not enough. Adding a node never raises the ratio, so a binary search finds the number.
 fn peers_for(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option<u32> {
+    nodes_to_add(disks, pools, peer_bytes).map(|zones| zones.len() as u32)
+}
+
+/// Returns the zone of each node of `peer_bytes` that must be added to be below the warning level, or `None` if
+/// `MAX_PEERS` is not enough. Adding a node never raises the ratio, so a binary search finds the number.
+/// Internal and unstable.
+pub fn nodes_to_add(
+    disks: &[DiskSpace],
+    pools: &[PoolNeed],
+    peer_bytes: u64,
+) -> Option<Vec<ZoneName>> {
     let counting: Vec<&DiskSpace> = disks.iter().filter(|d| d.counts).collect();
     let is_enough = |added: &[DiskSpace]| {
         let all: Vec<&DiskSpace> = counting.iter().copied().chain(added).collect();
         overall_ppm(&all, pools) < CapacityLevel::WARNING_PPM
     };
     if is_enough(&[]) {
-        return Some(0);
+        return Some(Vec::new());
     }
     let added = added_peers(&counting, peer_bytes)?;
     let (mut few, mut enough) = (0, added.len());
@@ -183,7 +249,13 @@ fn peers_for(disks: &[DiskSpace], pools: &[PoolNeed], peer_bytes: u64) -> Option
             few = middle
         }
     }
-    u32::try_from(enough).ok()
+    Some(
+        added
+            .into_iter()
+            .take(enough)
+            .map(|disk| disk.zone)
+            .collect(),
+    )
 }
 
 /// Returns `MAX_PEERS` hypothetical nodes. Each is added to the zone with the least capacity, as an operator

@@ -74,6 +74,13 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
             .collect::<BTreeSet<_>>()
             .len();
     }
+
+    let stuck = settle(&mut drafted);
+    compare(snapshot, &drafted, stuck)
+}
+
+/// Makes all the planner's moves at once, and returns the number of stuck slots. Internal and unstable.
+pub fn settle(drafted: &mut Snapshot) -> u64 {
     let all = Budget::ALL;
     let policy = Policy {
         together_ms: 0,
@@ -81,7 +88,7 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
     };
     let mut stuck = 0;
     for _ in 0..MAX_PLANS {
-        let plan = plan_repairs(&drafted, &policy, &all);
+        let plan = plan_repairs(drafted, &policy, &all);
         stuck = plan.stuck.values().sum();
         if plan.moves.is_empty() {
             break;
@@ -97,7 +104,7 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
             arrive(&mut drafted.disks, group, planned);
         }
     }
-    compare(snapshot, &drafted, stuck)
+    stuck
 }
 
 /// Applies a move as if it had completed, and updates the free space of both disks.

@@ -24,10 +24,16 @@ mod zone_rule;
 
 pub use budget::Budget;
 pub use capacity::{DiskSpace, PoolNeed, capacity};
+#[doc(hidden)]
+pub use capacity::{live_bytes, running_capacity, to_ppm, usable_bytes};
 pub use drain::{DrainPreview, preview_drain};
 pub use forecast::{Space, forecast, forecast_with};
+#[doc(hidden)]
+pub use forecast::{Trend, median_growth, median_node_bytes, nodes_to_add};
 pub use grading::{GroupFacts, PieceFact, grade, margin, tally};
 pub use halt::Halt;
+#[doc(hidden)]
+pub use layout::settle;
 pub use layout::{DiskChange, Drafted, LayoutPreview, preview_layout};
 pub use plan::{PlannedMove, Reason, RepairPlan};
 pub use rendezvous::{PlacementError, propose_rows};

@@ -56,7 +56,17 @@ impl Savings {
 
     /// Returns the milliseconds until the usage has grown by `bytes`, if that is within the horizon.
     pub(crate) fn time_to_grow(&self, mut bytes: f64, per_day: f64, span_ms: u64) -> Option<u64> {
+        let last_change = self
+            .stored
+            .keys()
+            .next_back()
+            .max(self.recent.keys().next_back());
         for (day, growth) in self.daily_growth(per_day, span_ms).enumerate() {
+            if last_change.is_none_or(|last| day as u64 > *last) {
+                let days = day as f64 + bytes / growth;
+                return (growth > 0.0 && days <= HORIZON_DAYS as f64)
+                    .then_some((days * DAY as f64) as u64);
+            }
             if growth > 0.0 && growth >= bytes {
                 return Some(((day as f64 + bytes / growth) * DAY as f64) as u64);
             }

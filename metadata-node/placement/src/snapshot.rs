@@ -8,6 +8,13 @@ use wmall_proto::pg::PgKey;
 
 use crate::zone_rule::Candidate;
 
+/// How full drains and balancing may make a disk, in percent of its capacity. This is below the level at
+/// which a disk rejects ordinary writes.
+const BALANCE_FILL_PERCENT: u64 = 85;
+/// How full repairs of lost pieces may make a disk, in percent of its capacity. Repairs continue past the
+/// level at which ordinary writes are rejected.
+const REPAIR_FILL_PERCENT: u64 = 97;
+
 /// The liveness of a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskState {
@@ -42,6 +49,31 @@ pub struct DiskFact {
 }
 
 impl DiskFact {
+    /// Returns `free_bytes` and `last_bytes` of a disk.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn headroom(room: u64, used: u64) -> [u64; 2] {
+        [BALANCE_FILL_PERCENT, REPAIR_FILL_PERCENT]
+            .map(|percent| (room / 100 * percent).saturating_sub(used))
+    }
+
+    /// Returns a new, healthy disk.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn empty(candidate: Candidate, room: u64) -> Self {
+        let [free_bytes, last_bytes] = Self::headroom(room, 0);
+        Self {
+            candidate,
+            state: DiskState::Up,
+            draining: false,
+            drain_paused: false,
+            successor: None,
+            free_bytes,
+            last_bytes,
+            down_since_ms: None,
+        }
+    }
+
     /// Returns whether the disk may receive slots.
     pub(crate) fn takes(&self) -> bool {
         self.state == DiskState::Up && !self.draining && self.candidate.weight > 0

@@ -10,6 +10,7 @@
 
 mod chain;
 mod download;
+mod language;
 mod pages;
 mod sessions;
 mod watch;
@@ -33,7 +34,7 @@ use wmall_transport::{Endpoint, Peer};
 use self::chain::ChainWatch;
 use self::sessions::Sessions;
 use self::watch::StatusWatch;
-use crate::status::StatusSource;
+use crate::insight::InsightSource;
 
 const CONNECTIONS: usize = 128;
 const LIFE: Duration = Duration::from_secs(600);
@@ -117,11 +118,12 @@ impl Dashboard {
     /// Creates the dashboard. Fails if the files named in the chain configuration cannot be loaded.
     pub(crate) fn new(
         config: DashboardConfig,
-        source: StatusSource,
+        source: InsightSource,
         endpoint: Endpoint,
     ) -> Result<Arc<Self>, ChainError> {
         let chain = config.chain.as_ref().map(ChainWatch::new).transpose()?;
-        let (member, state) = (source.name.to_string(), source.state.clone());
+        let member = source.status.name.to_string();
+        let state = source.status.state.clone();
         let cluster = endpoint.cluster();
         let watch = StatusWatch::new(source, endpoint);
         Ok(Arc::new(Self {

@@ -1,5 +1,7 @@
 //! HTTP routes and handlers of the dashboard.
 
+mod capacity;
+
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,13 +15,12 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use wmall_client_light::ChainError;
 use wmall_dashboard::{
-    FileFacts, Head, LIVE_PATH, Overview, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page,
-    bucket_page, buckets_page, file_page, message_page, network_page, node_page,
-    overview_page_with, overview_sections_with,
+    FileFacts, FirstPage, Head, LIVE_PATH, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page,
+    bucket_page, bucket_usage_page, file_page, message_page, network_page, node_page,
 };
+use wmall_insight::language::word;
+use wmall_insight::survey::Survey;
 use wmall_proto::chunk::ChunkView;
-use wmall_proto::health::{GatewayTraffic, access_health, gateway_health};
-use wmall_proto::network::STORE_NETWORK;
 use wmall_proto::rpc::{CallKind, Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_proto::{BucketName, DiskId, FileId, ObjectName, Role};
@@ -28,9 +29,9 @@ use wmall_runtime::clock::now_ms;
 use wmall_state::QueryError;
 use wmall_transport::Peer;
 
-use super::Dashboard;
 use super::sessions::SESSION;
 use super::watch::Seen;
+use super::{Dashboard, language};
 
 /// Number of events on the overview page.
 const EVENTS: u32 = 20;
@@ -80,6 +81,9 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
         .route("/", get(overview))
         .route(LIVE_PATH, get(live))
         .route("/nodes/{name}", get(node))
+        .route("/capacity", get(capacity::usage))
+        .route("/plan", get(capacity::plan))
+        .route("/language/{tag}", get(language::choose))
         .route("/network", get(network))
         .route("/buckets", get(buckets))
         .route("/buckets/{name}", get(bucket))
@@ -108,13 +112,19 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
             }
             response
         }))
+        .layer(from_fn(language::middleware))
         .with_state(dashboard)
 }
 
 fn refused(status: StatusCode, title: &str, text: &str, command: &str) -> Refusal {
     Refusal(Box::new(
-        (status, Html(message_page(title, text, command))).into_response(),
+        (status, Html(message_page(word(title), word(text), command))).into_response(),
     ))
+}
+
+fn unreadable() -> Refusal {
+    let text = "This node cannot read its metadata. Try the dashboard of another metadata node.";
+    refused(StatusCode::INTERNAL_SERVER_ERROR, "Failed", text, "")
 }
 
 fn missing(what: &str) -> Refusal {
@@ -145,16 +155,7 @@ impl Dashboard {
         if let Some(peer) = visitor.certificate.as_ref().filter(may_read) {
             return Ok(peer.clone());
         }
-        let cookies = visitor
-            .headers
-            .get_all(header::COOKIE)
-            .iter()
-            .filter_map(|value| value.to_str().ok());
-        let mut pairs = cookies
-            .flat_map(|cookies| cookies.split(';'))
-            .filter_map(|pair| pair.trim().split_once('='));
-        let own = self.cookie();
-        let cookie = pairs.find(|(name, _)| *name == own).map(|(_, value)| value);
+        let cookie = language::cookie(&visitor.headers, &self.cookie());
         cookie.and_then(|cookie| self.sessions.reader(cookie, &topology.revoked)).ok_or_else(|| {
             let text = "Sign in with a single-use link that is valid for a few minutes. To get one, run:";
             refused(StatusCode::UNAUTHORIZED, "Sign in", text, "wmall dashboard")
@@ -193,7 +194,7 @@ impl Dashboard {
         Head {
             member: &self.member,
             user,
-            status: &seen.status,
+            status: &seen.survey.status,
             age_ms,
         }
     }
@@ -211,15 +212,7 @@ impl Dashboard {
                 &error.reason,
                 "",
             )),
-            Ok(Err(QueryError::Store(_))) | Err(_) => {
-                let text = "This node cannot read its metadata. Try the dashboard of another metadata node.";
-                Err(refused(
-                    StatusCode::INTERNAL_SERVER_ERROR,
-                    "Failed",
-                    text,
-                    "",
-                ))
-            }
+            Ok(Err(QueryError::Store(_))) | Err(_) => Err(unreadable()),
         }
     }
 
@@ -248,40 +241,37 @@ impl Dashboard {
     async fn overview(
         &self,
         seen: &Seen,
-        user: &str,
-        show: fn(&Overview<'_>, &[GatewayTraffic]) -> String,
+        reader: &Peer,
+        show: fn(&FirstPage<'_>) -> String,
     ) -> String {
-        let (samples, events) = (self.watch.samples(), self.events(&seen.status).await);
-        let mut jobs = crate::status::jobs_under_way(&self.state, seen.status.now_ms);
-        let moves = seen
-            .upkeep
-            .moves
-            .iter()
-            .filter(|stored| !stored.job.state.has_ended());
-        jobs.extend(moves.map(|stored| stored.clone().view(seen.status.now_ms)));
+        let events = self.events(&seen.survey.status).await;
         let validators = match &self.chain {
             Some(chain) => Some(chain.validators().await),
             None => None,
         };
-        show(
-            &Overview {
-                head: self.head(seen, user),
-                samples: &samples,
-                traffic: &self.watch.traffic(),
-                events: &events,
-                jobs: &jobs,
-                validators: validators.as_deref(),
-                other_findings: &[
-                    gateway_health(&seen.gateways),
-                    seen.upkeep.findings(),
-                    seen.network.findings(&STORE_NETWORK),
-                    access_health(self.state.is_access_held().unwrap_or_default()),
-                    self.chain_findings().unwrap_or_default(),
-                ]
-                .concat(),
-            },
-            &seen.gateway_traffic,
-        )
+
+        let mut survey = Survey::clone(&seen.survey);
+        if reader.role != Role::Admin {
+            survey.upkeep = survey.upkeep.for_viewers();
+            survey.work.endangered.clear();
+        }
+
+        show(&FirstPage {
+            head: self.head(seen, &shown(reader)),
+            survey: &survey,
+            usage: &seen.usage,
+            ratios: &Vec::from_iter(
+                seen.history
+                    .records
+                    .iter()
+                    .map(|record| (record.at_ms, record.ratio_ppm)),
+            ),
+            traffic: &self.watch.traffic(),
+            gateways: &seen.gateway_traffic,
+            events: &events,
+            validators: validators.as_deref(),
+            other_findings: &self.chain_findings().unwrap_or_default(),
+        })
     }
 }
 
@@ -344,9 +334,7 @@ async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Re
 async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
     let (reader, seen) = (dashboard.reader(&visitor)?, dashboard.seen().await?);
     Ok(Html(
-        dashboard
-            .overview(&seen, &shown(&reader), overview_page_with)
-            .await,
+        dashboard.overview(&seen, &reader, |page| page.html()).await,
     ))
 }
 
@@ -360,12 +348,12 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
             loop {
                 seen.changed().await.ok()?;
                 // End the stream if the session has expired or the certificate has been revoked.
-                let reader = shown(&dashboard.reader(&visitor).ok()?);
+                let reader = dashboard.reader(&visitor).ok()?;
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
-                    let sections = dashboard
-                        .overview(&latest, &reader, overview_sections_with)
-                        .await;
+                    let rendering = dashboard.overview(&latest, &reader, |page| page.sections());
+                    let sections =
+                        language::scoped(language::of(&visitor.headers), rendering).await;
                     // The data of a server-sent event cannot contain carriage returns.
                     let event = Event::default().data(sections.replace('\r', " "));
                     return Some((Ok::<_, Infallible>(event), (dashboard, visitor, seen)));
@@ -393,7 +381,11 @@ async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
         .as_ref()
         .map(|chain| chain.network())
         .unwrap_or_default();
-    let links = [seen.network.between_sites(), of_chain.between_sites()].concat();
+    let links = [
+        seen.survey.network.between_sites(),
+        of_chain.between_sites(),
+    ]
+    .concat();
     Ok(Html(network_page(dashboard.head(&seen, &reader), &links)))
 }
 
@@ -404,12 +396,17 @@ async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: V
     );
     let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
     let listed = dashboard
-        .read(Query::Buckets { after, limit: PAGE }, &seen.status)
+        .read(Query::Buckets { after, limit: PAGE }, &seen.survey.status)
         .await?;
     let QueryReply::Buckets { buckets, more } = listed else {
         return Err(missing("list of buckets"));
     };
-    Ok(Html(buckets_page(
+
+    let source = dashboard.watch.source.clone();
+    let Ok(Ok(buckets)) = wmall_tasks::blocking(move || source.bucket_usage(&buckets)).await else {
+        return Err(unreadable());
+    };
+    Ok(Html(bucket_usage_page(
         dashboard.head(&seen, &reader),
         &buckets,
         more,
@@ -437,7 +434,9 @@ async fn bucket(
         after,
         limit: PAGE,
     };
-    let QueryReply::Objects { entries, more } = dashboard.read(objects, &seen.status).await? else {
+    let QueryReply::Objects { entries, more } =
+        dashboard.read(objects, &seen.survey.status).await?
+    else {
         return Err(missing("list of objects"));
     };
     Ok(Html(bucket_page(
@@ -495,7 +494,7 @@ async fn file(
     let first = parameter(query.as_deref(), "first");
     let first = first.and_then(|first| first.parse().ok()).unwrap_or(0);
     let QueryReply::File(mut file) = dashboard
-        .read(Query::File { id, first }, &seen.status)
+        .read(Query::File { id, first }, &seen.survey.status)
         .await?
     else {
         return Err(missing("file with this CID"));
@@ -503,7 +502,10 @@ async fn file(
     file.chunks.truncate(CHUNKS);
     let mut chunks: Vec<Option<ChunkView>> = Vec::new();
     for chunk in &file.chunks {
-        let views = match dashboard.read(Query::Chunk(*chunk), &seen.status).await {
+        let views = match dashboard
+            .read(Query::Chunk(*chunk), &seen.survey.status)
+            .await
+        {
             Ok(QueryReply::Chunk(views)) => views,
             _ => Vec::new(),
         };

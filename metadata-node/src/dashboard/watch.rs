@@ -1,29 +1,31 @@
 //! Polls the leader for the cluster status: every second while the dashboard is being viewed, and every
-//! minute otherwise, for the history.
+//! minute otherwise, for the charts.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, watch};
-use wmall_dashboard::{Sample, TRAFFIC_SPAN_MS, Traffic};
-use wmall_proto::health::Upkeep;
-use wmall_proto::health::{GatewayStatus, GatewayTraffic};
-use wmall_proto::network::NetworkStatus;
+use wmall_dashboard::{TRAFFIC_SPAN_MS, Traffic};
+use wmall_insight::inventory::History;
+use wmall_insight::survey::Survey;
+use wmall_insight::usage::Usage;
+use wmall_proto::health::GatewayTraffic;
+use wmall_proto::insight::InsightQuery;
 use wmall_proto::release::{GATEWAYS, LIFECYCLE, VERSIONS, WIDE_AREA};
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response};
 use wmall_proto::status::ClusterStatus;
+use wmall_proto::{ErrorCode, Role, RpcError};
 use wmall_transport::{Endpoint, Members};
 
+use crate::insight::InsightSource;
 use crate::raft::{is_leader, leads_majority};
-use crate::status::StatusSource;
 
-/// Polling interval while the dashboard is being viewed. `HISTORY` applies otherwise.
+/// Polling interval while the dashboard is being viewed. `IDLE` applies otherwise.
 const LIVE: Duration = Duration::from_secs(1);
-const HISTORY: Duration = Duration::from_secs(60);
-/// Number of history samples to keep, covering 24 hours.
-const SAMPLES: usize = 1440;
+const IDLE: Duration = Duration::from_secs(60);
 /// Minimum time between two readings of throughput and latency, in milliseconds.
 const READING_MS: u64 = 5_000;
 /// Timeout for a status request to the leader.
@@ -32,22 +34,20 @@ const LIMIT: Duration = Duration::from_secs(3);
 /// A cluster status and the time it was received.
 #[derive(Clone)]
 pub(super) struct Seen {
-    pub(super) status: Arc<ClusterStatus>,
-    pub(super) gateways: Arc<[GatewayStatus]>,
+    pub(super) survey: Arc<Survey>,
+    pub(super) usage: Arc<Usage>,
+    pub(super) history: Arc<History>,
     pub(super) gateway_traffic: Arc<[GatewayTraffic]>,
-    pub(super) network: Arc<NetworkStatus>,
-    pub(super) upkeep: Arc<Upkeep>,
     pub(super) at: Instant,
 }
 
-/// Polls the cluster status, and keeps the latest result and a history.
+/// Polls the cluster status, and keeps the latest result.
 pub(super) struct StatusWatch {
-    source: StatusSource,
+    pub(super) source: InsightSource,
     endpoint: Endpoint,
     members: OnceLock<Members>,
     /// The latest status. Subscribers are notified after every poll, even a failed one.
     latest: watch::Sender<Option<Seen>>,
-    samples: Mutex<VecDeque<Sample>>,
     traffic: Mutex<VecDeque<Traffic>>,
     /// The number of requests that [`Self::count`] has seen, and their total time in microseconds.
     requests: [AtomicU64; 2],
@@ -56,17 +56,15 @@ pub(super) struct StatusWatch {
 }
 
 impl StatusWatch {
-    pub(super) fn new(source: StatusSource, endpoint: Endpoint) -> Self {
-        let (latest, samples, asked) = (watch::Sender::new(None), Mutex::default(), Notify::new());
+    pub(super) fn new(source: InsightSource, endpoint: Endpoint) -> Self {
         Self {
             source,
             endpoint,
             members: OnceLock::new(),
-            latest,
-            samples,
+            latest: watch::Sender::new(None),
             traffic: Mutex::default(),
             requests: Default::default(),
-            asked,
+            asked: Notify::new(),
         }
     }
 
@@ -105,142 +103,134 @@ impl StatusWatch {
 
     /// Polls the status until the future is dropped.
     pub(super) async fn run(&self) {
-        let mut sampled = None::<Instant>;
         loop {
             let seen = self.poll().await;
-            seen.iter().for_each(|seen| self.read_traffic(&seen.status));
-            if let Some(Seen { status, at, .. }) = &seen
-                && sampled.is_none_or(|last| at.duration_since(last) >= HISTORY)
-            {
-                sampled = Some(*at);
-                let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
-                samples.push_back(Sample::of(status));
-                let surplus = samples.len().saturating_sub(SAMPLES);
-                samples.drain(..surplus);
-            }
+            seen.iter()
+                .for_each(|seen| self.read_traffic(&seen.survey.status));
             self.latest
                 .send_modify(|latest| *latest = seen.or(latest.take()));
             // Poll quickly while there are subscribers. A new page request wakes the task through `asked`.
             if self.latest.receiver_count() > 0 {
                 tokio::time::sleep(LIVE).await;
             } else {
-                let _ = tokio::time::timeout(HISTORY, self.asked.notified()).await;
+                let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
             }
         }
     }
 
     async fn poll(&self) -> Option<Seen> {
-        let status = Arc::new(self.ask().await?);
-        let gateways = if status.feature_level >= GATEWAYS {
-            self.ask_for_gateways().await?
-        } else {
-            Vec::new()
+        let source = self.source.clone();
+        let (survey, gateway_traffic) = match is_leader(&source.status.raft) {
+            // A leader without a majority does not know the cluster's current state.
+            true if !leads_majority(&source.status.raft) => return None,
+            true => {
+                let surveying = move || source.survey(source.status.compute(Instant::now())?);
+                (
+                    wmall_tasks::blocking(surveying).await.ok()?.ok()?,
+                    self.source.status.traffic().ok()?,
+                )
+            }
+            false => self.survey_leader().await.ok()?,
         };
-        let network = if status.feature_level >= WIDE_AREA {
-            self.ask_for_network().await?
-        } else {
-            NetworkStatus::default()
-        };
-        let upkeep = if status.feature_level >= LIFECYCLE {
-            self.ask_for_upkeep().await?
-        } else {
-            Upkeep::default()
-        };
-        let traffic = if status.feature_level >= VERSIONS && !gateways.is_empty() {
-            self.ask_for_traffic().await?
-        } else {
-            Vec::new()
-        };
+
+        let source = self.source.clone();
         Some(Seen {
-            status,
-            upkeep: upkeep.into(),
-            gateways: gateways.into(),
-            gateway_traffic: traffic.into(),
-            network: network.into(),
+            survey: survey.into(),
+            usage: Arc::new(
+                self.report(InsightQuery::Usage, LIMIT)
+                    .await
+                    .unwrap_or_default(),
+            ),
+            history: wmall_tasks::blocking(move || source.history())
+                .await
+                .ok()?
+                .ok()?,
+            gateway_traffic: gateway_traffic.into(),
             at: Instant::now(),
         })
     }
 
     /// Calls the leader, through another member if the link to it is broken.
-    async fn ask_leader(&self, request: MetadataRequest) -> Option<Response> {
-        let topology = self.source.state.topology();
-        topology.members.first()?;
+    async fn ask_leader(
+        &self,
+        request: MetadataRequest,
+        limit: Duration,
+    ) -> Result<Response, RpcError> {
+        let topology = self.source.status.state.topology();
+        if topology.members.is_empty() {
+            return Err(RpcError::new(ErrorCode::NoQuorum, "no member is known yet"));
+        }
+
         let members = self
             .members
             .get_or_init(|| Members::new(self.endpoint.clone(), &topology.members));
         members.learn(&topology.members);
-        Some(members.open(&request.into(), LIMIT).await.ok()?.response)
+        Ok(members.open(&request.into(), limit).await?.response)
     }
 
-    async fn ask_for_network(&self) -> Option<NetworkStatus> {
-        if is_leader(&self.source.raft) {
-            return Some(self.source.links.latest());
-        }
-        match self.ask_leader(MetadataRequest::Network).await? {
-            Response::Network(network) => Some(network),
-            _ => None,
-        }
-    }
-
-    async fn ask_for_upkeep(&self) -> Option<Upkeep> {
-        let upkeep = match is_leader(&self.source.raft) {
-            true => self.source.upkeep().ok()?,
-            false => match self
-                .ask_leader(MetadataRequest::Read {
-                    linearizable: false,
-                    query: Query::Upkeep,
-                })
-                .await?
-            {
-                Response::Read(QueryReply::Upkeep(upkeep)) => upkeep,
-                _ => return None,
+    /// Returns one of the leader's reports, as an operator would get it.
+    pub(super) async fn report<T: DeserializeOwned>(
+        &self,
+        query: InsightQuery,
+        limit: Duration,
+    ) -> Result<T, RpcError> {
+        let source = self.source.clone();
+        let json = match is_leader(&source.status.raft) {
+            true => wmall_tasks::blocking(move || source.answer(&query, Role::Metadata))
+                .await
+                .map_err(RpcError::internal)??,
+            false => match self.ask_leader(read(Query::Insight(query)), limit).await? {
+                Response::Read(QueryReply::Insight(json)) => json,
+                _ => return Err(unexpected()),
             },
         };
-        Some(upkeep.for_viewers())
+        serde_json::from_str(&json).map_err(RpcError::internal)
     }
 
-    async fn ask_for_traffic(&self) -> Option<Vec<GatewayTraffic>> {
-        if is_leader(&self.source.raft) {
-            return self.source.traffic().ok();
-        }
-        match self
-            .ask_leader(MetadataRequest::Read {
-                linearizable: false,
-                query: Query::Traffic,
-            })
-            .await?
-        {
-            Response::Read(QueryReply::Traffic(gateways)) => Some(gateways),
-            _ => None,
-        }
-    }
+    async fn survey_leader(&self) -> Result<(Survey, Vec<GatewayTraffic>), RpcError> {
+        let Response::Status(status) = self.ask_leader(MetadataRequest::Status, LIMIT).await?
+        else {
+            return Err(unexpected());
+        };
 
-    async fn ask_for_gateways(&self) -> Option<Vec<GatewayStatus>> {
-        if is_leader(&self.source.raft) {
-            return self.source.gateways().ok();
-        }
-        match self.ask_leader(MetadataRequest::Gateways).await? {
-            Response::Gateways(gateways) => Some(gateways),
-            _ => None,
-        }
-    }
+        let requests = [
+            (GATEWAYS, MetadataRequest::Gateways),
+            (WIDE_AREA, MetadataRequest::Network),
+            (LIFECYCLE, read(Query::Upkeep)),
+            (VERSIONS, read(Query::Traffic)),
+        ];
+        let known = requests
+            .into_iter()
+            .filter(|(level, _)| status.feature_level >= *level);
+        let calls = Vec::from_iter(known.map(|(_, request)| self.ask_leader(request, LIMIT)));
+        let (responses, work) = tokio::join!(
+            futures_util::future::try_join_all(calls),
+            self.report(InsightQuery::Work, LIMIT)
+        );
 
-    async fn ask(&self) -> Option<ClusterStatus> {
-        if is_leader(&self.source.raft) {
-            // A leader without a majority does not know the cluster's current state.
-            if !leads_majority(&self.source.raft) {
-                return None;
+        let mut traffic = Vec::new();
+        let mut survey = Survey {
+            status: *status,
+            is_access_held: self
+                .source
+                .status
+                .state
+                .is_access_held()
+                .map_err(RpcError::internal)?,
+            // A leader of an earlier release has no such report.
+            work: work.unwrap_or_default(),
+            ..Survey::default()
+        };
+        for response in responses? {
+            match response {
+                Response::Gateways(gateways) => survey.gateways = gateways,
+                Response::Network(network) => survey.network = network,
+                Response::Read(QueryReply::Upkeep(upkeep)) => survey.upkeep = upkeep,
+                Response::Read(QueryReply::Traffic(gateways)) => traffic = gateways,
+                _ => return Err(unexpected()),
             }
-            let source = self.source.clone();
-            return wmall_tasks::blocking(move || source.compute(Instant::now()))
-                .await
-                .ok()?
-                .ok();
         }
-        match self.ask_leader(MetadataRequest::Status).await? {
-            Response::Status(status) => Some(*status),
-            _ => None,
-        }
+        Ok((survey, traffic))
     }
 
     /// Returns the latest status, first trying to refresh it if it is more than a second old. Returns `None`
@@ -261,14 +251,15 @@ impl StatusWatch {
         self.asked.notify_one();
         self.latest.subscribe()
     }
+}
 
-    /// Returns the samples of the last 24 hours.
-    pub(super) fn samples(&self) -> Vec<Sample> {
-        self.samples
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .iter()
-            .copied()
-            .collect()
+fn read(query: Query) -> MetadataRequest {
+    MetadataRequest::Read {
+        linearizable: false,
+        query,
     }
+}
+
+fn unexpected() -> RpcError {
+    RpcError::internal("unexpected response from the leader")
 }

@@ -92,6 +92,9 @@ impl Headroom {
                 released_bytes,
                 ..
             } = measured.get_or_insert_with(|| Measurement::take(state, liveness));
+            if bytes > 0 && capacity.lacks_nodes() {
+                return Err("too few data nodes are in service, so moves wait".into());
+            }
             let ceiling = capacity.move_ceiling_ppm(plan.released_bytes > bytes, *released_bytes);
 
             if bytes == 0

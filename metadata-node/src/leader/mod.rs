@@ -3,12 +3,14 @@
 //!
 //! These tasks keep their state in memory only, so a new leader starts without it.
 
+mod activity;
 mod challenge;
 mod clock;
 mod collector;
 mod gateways;
 mod headroom;
 mod healer;
+pub(crate) mod history;
 mod links;
 mod liveness;
 pub(crate) mod mover;
@@ -21,6 +23,7 @@ mod space;
 mod volumes;
 mod writes;
 
+pub(crate) use activity::ActivityLog;
 pub(crate) use challenge::{Challenger, outcomes as challenge_outcomes};
 pub(crate) use clock::{Clocks, ClusterClock};
 pub(crate) use collector::new_epoch;

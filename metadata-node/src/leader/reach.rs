@@ -1,4 +1,4 @@
-//! Probes each data node at its advertised address.
+//! Probes each data node at its advertised address. The response has the node's byte counters.
 //!
 //! Heartbeats are outgoing calls, so a node with a wrong address, a firewall or a full connection table looks
 //! healthy although nothing can reach it.
@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use wmall_proto::rpc::MetadataRequest;
+use wmall_proto::release::INSIGHT;
+use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::status::NodeState;
 use wmall_proto::topology::NodeInfo;
 use wmall_proto::{Address, ErrorCode, NodeName, RpcError};
@@ -22,7 +23,7 @@ use wmall_state::State;
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::{Endpoint, Target};
 
-use super::Liveness;
+use super::{ActivityLog, ClusterClock, Liveness};
 use crate::types::Raft;
 
 /// Timeout for a probe.
@@ -77,6 +78,8 @@ pub(crate) struct Reach {
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) endpoint: Endpoint,
     pub(crate) failures: Arc<Failures>,
+    pub(crate) activity: Arc<ActivityLog>,
+    pub(crate) clock: Arc<ClusterClock>,
     /// Interval between probe rounds.
     pub(crate) every: Duration,
 }
@@ -89,6 +92,7 @@ impl Reach {
             tokio::time::sleep(this.every).await;
             if !crate::raft::is_leader(&this.raft) {
                 this.failures.lock().clear();
+                this.activity.clear();
                 continue;
             }
             let topology = this.state.topology();
@@ -108,6 +112,7 @@ impl Reach {
                 });
             }
             while running.join_next().await.is_some() {}
+            this.activity.end_round(this.clock.now_ms());
         }
     }
 
@@ -120,8 +125,20 @@ impl Reach {
     async fn call(&self, node: &NodeInfo) {
         let target = Target::data(&node.name, &node.address);
         let begun = Instant::now();
-        let question = MetadataRequest::GetTopology { known: u64::MAX }.into();
-        match self.endpoint.call(&target, &question, DEADLINE).await {
+        let question = match self.state.counters().1.feature_level {
+            INSIGHT.. => MetadataRequest::Activity,
+            _ => MetadataRequest::GetTopology { known: u64::MAX },
+        };
+
+        let response = self
+            .endpoint
+            .call(&target, &question.into(), DEADLINE)
+            .await;
+        if let Ok(Response::Activity(counters)) = response {
+            self.activity.record(&node.name, counters, Instant::now());
+        }
+
+        match response {
             Err(error) if is_unreached(&error) => {
                 tokio::time::sleep(HEARTBEAT_WAIT).await;
                 if self.liveness.heard_after(&node.name, begun) {

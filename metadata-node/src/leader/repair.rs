@@ -32,12 +32,6 @@ const ROUND: Duration = Duration::from_secs(1);
 /// the duration of the last round, up to `ROUND`, because part of each round blocks commits.
 const BUSY_ROUND: Duration = Duration::from_millis(250);
 const BUSY_FACTOR: u32 = 10;
-/// How full drains and balancing may make a disk, in percent of its capacity. This is below the level at
-/// which a disk rejects ordinary writes.
-const BALANCE_FILL_PERCENT: u64 = 85;
-/// How full repairs of lost pieces may make a disk, in percent of its capacity. Repairs continue past the
-/// level at which ordinary writes are rejected.
-const REPAIR_FILL_PERCENT: u64 = 97;
 
 /// Settings for repair planning, which an operator can change at runtime.
 #[derive(Debug, Clone, Copy)]
@@ -192,13 +186,15 @@ impl Repairer {
                 .await?;
         }
         self.end_jobs(&topology, proposer).await?;
-        self.record_usage(proposer).await?;
+        let settled = self.liveness.is_settled(&topology, Instant::now());
+        if settled {
+            self.record_usage(proposer).await?;
+        }
         if let Some(conditions) = conditions {
             proposer.propose(None, conditions).await?;
         }
         // Move nothing until liveness is known, or after a restore, when the locations of all pieces are
         // uncertain.
-        let settled = self.liveness.is_settled(&topology, Instant::now());
         if plan.moves.is_empty() || !settled || self.state.counters().1.deletion_held {
             return Ok(!plan.waiting.is_empty() && before != topology.version);
         }
@@ -273,6 +269,21 @@ impl Repairer {
                 .get(id)
                 .map_or(0, |t| t.pool.scheme.stored_bytes(pool.bytes))
         };
+
+        // The record comes first, because readers reload the history when they see a new sample.
+        if counters.feature_level >= wmall_proto::release::INSIGHT {
+            let report = Space::now(&topology, &counters, &self.liveness, Instant::now()).report();
+            let state = self.state.clone();
+            let record =
+                wmall_tasks::blocking(move || super::history::record(&state, &report, now)).await;
+            let record = record
+                .map_err(RpcError::internal)?
+                .map_err(RpcError::internal)?;
+            proposer
+                .propose(None, Command::RecordHistory(record))
+                .await?;
+        }
+
         let needed_bytes = counters.pools.iter().map(of_pool).sum();
         let sample = UsageSample {
             at_ms: now,
@@ -346,16 +357,13 @@ impl Repairer {
             DiskState::Down if expected => DiskState::Suspect,
             state => state,
         };
-        let free = |percent: u64| {
-            let Some(b) = heartbeat.filter(|b| b.writable) else {
-                return 0;
-            };
-            let can_have = b.capacity_bytes.min(disk.max_bytes);
-            let room = can_have.saturating_sub(b.reserved_bytes) / 100 * percent;
-            room.saturating_sub(b.used_bytes)
-                .saturating_sub(b.dead_bytes)
-        };
-        let (free_bytes, last_bytes) = (free(BALANCE_FILL_PERCENT), free(REPAIR_FILL_PERCENT));
+        let [free_bytes, last_bytes] = heartbeat.filter(|b| b.writable).map_or([0; 2], |b| {
+            let room = b
+                .capacity_bytes
+                .min(disk.max_bytes)
+                .saturating_sub(b.reserved_bytes);
+            DiskFact::headroom(room, b.used_bytes.saturating_add(b.dead_bytes))
+        });
         let candidate = Candidate {
             disk: disk.id,
             node: disk.node.clone(),

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::time::Instant;
 
-use wmall_placement::{DiskSpace, PoolNeed, capacity, forecast_with};
+use wmall_placement::{DiskSpace, PoolNeed, forecast_with, running_capacity};
 use wmall_proto::capacity::{CapacityPlan, CapacityReport, Forecast};
 use wmall_proto::topology::Topology;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
@@ -105,7 +105,7 @@ impl Space {
     }
 
     pub(crate) fn report(&self) -> CapacityReport {
-        capacity(&self.disks, &self.pools)
+        running_capacity(&self.disks, &self.pools)
     }
 
     /// Forecasts from past usage samples when the cluster will be full.

@@ -6,6 +6,7 @@
 
 use wmall_proto::grade::GradesOf;
 use wmall_proto::identity::{Access, Scope};
+use wmall_proto::insight::InsightQuery;
 use wmall_proto::rpc::{
     CommitRequest, MetadataRequest, NameCommand, Query, UpkeepCommand, UserCommand,
 };
@@ -96,6 +97,7 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         | MetadataRequest::Gateways
         | MetadataRequest::Network
         | MetadataRequest::Probe(_)
+        | MetadataRequest::Activity
         | MetadataRequest::GrantKey { .. }
         | MetadataRequest::GetTopology { .. }
         | MetadataRequest::Status
@@ -135,9 +137,13 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Groups { .. }
         | Query::Stop(_)
         | Query::CapacityPlan(_)
+        | Query::Insight(InsightQuery::Plan(_) | InsightQuery::History)
         | Query::Events { .. }
         | Query::AllEvents { .. } => Need::Viewer,
-        Query::AccessHeld | Query::Upkeep | Query::Traffic => Need::Role,
+        Query::AccessHeld
+        | Query::Upkeep
+        | Query::Traffic
+        | Query::Insight(InsightQuery::Work | InsightQuery::Usage) => Need::Role,
         Query::Inspect { versions, .. } => match &versions[..] {
             [only] => Need::Bucket(Some(&only.bucket), Access::Read),
             // The handler authorises each by itself.

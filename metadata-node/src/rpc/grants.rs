@@ -159,6 +159,9 @@ impl Service {
                     self.status.traffic().map_err(|e| store_failed(&e))?,
                 )));
             }
+            (Query::Insight(query), _) => {
+                return self.insight(caller.peer.role, query.clone()).await;
+            }
             (Query::Upkeep, _) => return self.upkeep(caller).await,
             (Query::Known { .. }, _) if !self.may_reuse_chunks(caller)? => {
                 return Ok(Response::Read(QueryReply::Known(false)));

@@ -41,6 +41,7 @@ use self::caller::Caller;
 use self::limits::bounded;
 use self::refusals::Refusals;
 use crate::dashboard::Dashboard;
+use crate::insight::InsightSource;
 use crate::join::Enrollment;
 use crate::leader::{ClusterClock, Liveness, Proposer, ReadIndex, Repairer, not_leader};
 use crate::raft;
@@ -67,6 +68,7 @@ pub struct Service {
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) repairer: Repairer,
     pub(crate) status: StatusSource,
+    pub(crate) insight: InsightSource,
     pub(crate) calls: CallMetrics,
     pub(crate) telemetry: Arc<Telemetry>,
     pub(crate) signatures: SignatureCache,
@@ -216,6 +218,10 @@ impl Service {
                 .must_lead()
                 .map(|()| Response::Network(self.status.links.latest())),
             MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
+            MetadataRequest::Activity => Err(RpcError::new(
+                ErrorCode::BadRequest,
+                "only a data node has byte counters",
+            )),
             MetadataRequest::LookUpKey(id) => self.look_up_key(&id).await,
             MetadataRequest::ActFor { .. } => Err(RpcError::internal(
                 "a request for an access key was not unwrapped",

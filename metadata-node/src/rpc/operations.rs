@@ -13,7 +13,7 @@ use wmall_client_light::finding_codes;
 use wmall_placement::{Drafted, DrainPreview, preview_drain, preview_layout};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::health::MEMBER_SILENT_MS;
-use wmall_proto::job::{Job, JobKind, JobView, Operation};
+use wmall_proto::job::{JobKind, JobView, Operation};
 use wmall_proto::layout::{LayoutChange, LayoutDisk, LayoutView};
 use wmall_proto::node_or_disk::NodeOrDisk;
 use wmall_proto::status::DrainView;
@@ -23,7 +23,6 @@ use wmall_state::slots_and_sources;
 
 use crate::leader::new_epoch;
 use crate::rpc::Service;
-use crate::status::job_view;
 
 /// Maximum duration of a maintenance window or a mute, in milliseconds.
 const MAX_DURATION_MS: u64 = 30 * 86_400_000;
@@ -311,13 +310,7 @@ impl Service {
     /// Returns all jobs with their progress, newest first.
     pub(crate) async fn job_views(&self) -> Result<Vec<JobView>, RpcError> {
         self.reads.wait().await?;
-        let topology = self.state.topology();
-        let stuck_on = self.repairer.last_plan().stuck_on;
-        let view = |job: Job| {
-            let stuck = job.disks.iter().filter_map(|disk| stuck_on.get(disk)).sum();
-            job_view(&topology, job, stuck, self.clock.now_ms())
-        };
-        Ok(self.state.jobs().into_iter().rev().map(view).collect())
+        Ok(self.status.jobs(|_| true))
     }
 
     pub(crate) async fn layout_view(&self) -> Result<LayoutView, RpcError> {

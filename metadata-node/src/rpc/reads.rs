@@ -5,6 +5,7 @@ use std::time::Instant;
 use wmall_proto::holdings::{DiskHolding, Holdings};
 use wmall_proto::identity::Access;
 use wmall_proto::identity::Actor;
+use wmall_proto::insight::InsightQuery;
 use wmall_proto::rpc::{Query, QueryReply, Response, TopologyReply};
 use wmall_proto::status::StopView;
 use wmall_proto::{BucketName, Role};
@@ -138,6 +139,19 @@ impl Service {
             upkeep.mirrors.retain(|mirror| may_see(&mirror.bucket));
         }
         Ok(Response::Read(QueryReply::Upkeep(upkeep)))
+    }
+
+    pub(super) async fn insight(
+        &self,
+        role: Role,
+        query: InsightQuery,
+    ) -> Result<Response, RpcError> {
+        self.must_lead()?;
+        let source = self.insight.clone();
+        let json = wmall_tasks::blocking(move || source.answer(&query, role)).await;
+        Ok(Response::Read(QueryReply::Insight(
+            json.map_err(RpcError::internal)??,
+        )))
     }
 
     async fn stop_view(&self, nodes: Vec<NodeName>) -> Result<StopView, RpcError> {

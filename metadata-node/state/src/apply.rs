@@ -268,6 +268,7 @@ impl<'a> Context<'a> {
             } => self.record_conditions((level, ratio_ppm), halted, moving),
             Command::RecordDisks { down, back } => self.record_disks(&down, &back),
             Command::Operate(operate) => self.operate(operate),
+            Command::RecordHistory(record) => self.record_history(&record),
             Command::RecordUsage(sample) => self.record_usage(sample),
             Command::Quarantine {
                 disk,

@@ -500,6 +500,10 @@ pub enum Command {
     /// Internal and unstable.
     #[doc(hidden)]
     WallClock(u64),
+    /// Adds a record to the history of usage.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    RecordHistory(wmall_proto::insight::UsageRecord),
 }
 
 /// Something under a name that lifecycle rules act on.
@@ -599,6 +603,7 @@ impl Command {
             | Self::RecordDisks { .. }
             | Self::Operate(_)
             | Self::RecordUsage(_)
+            | Self::RecordHistory(_)
             | Self::Quarantine { .. }
             | Self::MarkDirty(_)
             | Self::MarkUnverified(_)

@@ -19,6 +19,8 @@ pub(crate) const DISKS: &[u8] = b"d";
 pub(crate) const BUCKETS: &[u8] = b"b";
 pub(crate) const ANSWERS: &[u8] = b"q";
 pub(crate) const GROUP_COUNTS: &[u8] = b"g";
+pub(crate) const OBJECTS: &[u8] = b"o";
+pub(crate) const TRASH: &[u8] = b"x";
 pub(crate) const TICKETS: &[u8] = b"t";
 
 /// The commit feed differs between members. Its keys start with a zero byte, which keeps them out of snapshots.
@@ -520,6 +522,12 @@ pub(crate) fn mute(code: &str) -> Vec<u8> {
 
 pub(crate) fn usage(at_ms: u64) -> Vec<u8> {
     key(b'U', &[&at_ms.to_be_bytes()])
+}
+
+pub(crate) const USAGE_HISTORY: &[u8] = b"Eh";
+
+pub(crate) fn usage_record(at_ms: u64) -> Vec<u8> {
+    [USAGE_HISTORY, &at_ms.to_be_bytes()].concat()
 }
 
 pub(crate) fn answers(index: u64) -> Vec<u8> {

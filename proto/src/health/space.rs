@@ -1,8 +1,47 @@
 //! Health checks on free space, and on weight and zone changes that await an operator's approval.
 
+use super::{Promise, Severity};
 use crate::capacity::{CapacityLevel, CapacityReport, Loss};
-use crate::status::ClusterStatus;
+use crate::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 use crate::volume::{VolumeUse, mebibytes};
+
+/// Not in the table, because its length is part of the type of [`super::CODES`]. Internal and unstable.
+pub const TOO_FEW_NODES: Promise = Promise {
+    code: "TOO_FEW_NODES",
+    severity: Severity::Error,
+    promise: "Every pool that has data has enough nodes for its scheme",
+    known_by: "the disks that are neither down nor draining cannot hold a replica set under the zone rule",
+    advice: "start or undrain a data node, or add one",
+    broken: too_few_nodes,
+};
+
+fn too_few_nodes(status: &ClusterStatus) -> Option<String> {
+    if !status.capacity.lacks_nodes() {
+        return None;
+    }
+
+    let is_usable = |disk: &DiskStatus| !(disk.draining || disk.failed || disk.quarantined);
+    let is_in_service =
+        |node: &&NodeStatus| node.state == NodeState::Up && node.disks.iter().any(is_usable);
+    let nodes = status.nodes.iter().filter(is_in_service).count();
+    let too_wide = status
+        .pools
+        .iter()
+        .filter(|pool| pool.scheme.width() > nodes);
+    let needs = Vec::from_iter(
+        too_wide.map(|pool| format!("pool {} needs {}", pool.name, pool.scheme.width())),
+    );
+
+    Some(match needs.is_empty() {
+        true => {
+            format!("the {nodes} data nodes in service cannot hold every pool under the zone rule")
+        }
+        false => format!(
+            "{nodes} data nodes are in service, but {}",
+            needs.join(", ")
+        ),
+    })
+}
 
 /// Reports if losing the largest node would stop writes. Having too few nodes left for a scheme is not a
 /// capacity problem and is ignored.

@@ -12,7 +12,7 @@ use super::{
     BACKUP_INTERVALS, MEMBER_BEHIND, MEMBER_SILENT_MS, Promise, SOON_DAYS, Severity,
     UNREACHABLE_CALLS, WRITES_WAIT_MS,
 };
-use crate::capacity::{CapacityLevel, CapacityReport};
+use crate::capacity::CapacityLevel;
 use crate::clock::{CLOCK_SLACK_MS, UPLOAD_SKEW_MS};
 use crate::status::{
     CloneStatus, ClusterStatus, DiskStatus, MemberStatus, NodeState, NodeStatus, RefusingPool,
@@ -573,18 +573,23 @@ fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
 }
 
 fn fullness(status: &ClusterStatus, at: impl Fn(CapacityLevel) -> bool) -> Option<String> {
-    let told = || match status.capacity.overall_ppm {
-        CapacityReport::NO_ROOM_PPM => {
-            "the available nodes cannot hold the pools' redundancy schemes".to_string()
-        }
-        _ => {
-            format!(
-                "cluster fullness (completeness ratio) is {:.2}",
-                status.capacity.ratio_ppm as f64 / 1e6
-            )
-        }
+    let capacity = &status.capacity;
+    // A leader of an earlier release reports too few nodes as the level `Danger`.
+    let (level, ratio_ppm) = match (capacity.level, capacity.lacks_nodes()) {
+        (CapacityLevel::Danger, true) => (
+            CapacityLevel::of(capacity.held_ppm).min(CapacityLevel::Danger),
+            capacity.held_ppm,
+        ),
+        (level, true) => (level, capacity.held_ppm),
+        (level, false) => (level, capacity.ratio_ppm),
     };
-    at(status.capacity.level).then(told)
+
+    at(level).then(|| {
+        format!(
+            "cluster fullness (completeness ratio) is {:.2}",
+            ratio_ppm as f64 / 1e6
+        )
+    })
 }
 
 fn capacity_soon(status: &ClusterStatus) -> Option<String> {

@@ -342,11 +342,8 @@ const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "CAPACITY_FULL",
-        |s| {
-            at(s, CapacityLevel::LedgerStopped, 950_000);
-            s.capacity.overall_ppm = CapacityReport::NO_ROOM_PPM;
-        },
-        "the available nodes cannot hold the pools' redundancy schemes",
+        |s| at(s, CapacityLevel::LedgerStopped, 950_000),
+        "cluster fullness (completeness ratio) is 0.95",
     ),
     (
         "CAPACITY_SOON",
@@ -607,4 +604,24 @@ fn the_documentation_has_the_table_as_it_is() {
     }
     let codes: std::collections::BTreeSet<_> = CODES.into_iter().collect();
     assert_eq!(codes.len(), CODES.len(), "a code is a row of its own");
+}
+
+#[test]
+fn too_few_nodes_is_not_reported_as_full() {
+    let mut status = ClusterStatus::default();
+    at(
+        &mut status,
+        CapacityLevel::Danger,
+        CapacityReport::NO_ROOM_PPM,
+    );
+    status.capacity.overall_ppm = CapacityReport::NO_ROOM_PPM;
+
+    for (held_ppm, expected) in [
+        (40_000, &["TOO_FEW_NODES"][..]),
+        (860_000, &["CAPACITY_DANGER", "TOO_FEW_NODES"]),
+    ] {
+        status.capacity.held_ppm = held_ppm;
+        let codes = Vec::from_iter(health(&status).iter().map(|finding| finding.code));
+        assert_eq!(codes, expected);
+    }
 }

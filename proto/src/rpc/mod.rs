@@ -152,6 +152,9 @@ pub enum Response {
     ImportedKey(KeyGrant, ImportedKey),
     /// Response to [`NameCommand::Version`] and, with the commit, to [`MetadataRequest::StoreVersion`].
     Version(Option<CommitOutcome>, crate::versions::VersionOutcome),
+    /// Internal and unstable.
+    #[doc(hidden)]
+    Activity(crate::insight::ActivityCounters),
 }
 
 impl TryFrom<Response> for Written {

@@ -251,6 +251,10 @@ pub enum Query {
     /// Internal and unstable.
     #[doc(hidden)]
     RemovedFiles(Cursor),
+    /// One of the leader's reports for operators.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    Insight(crate::insight::InsightQuery),
 }
 
 /// Response to a [`Query`].
@@ -395,4 +399,8 @@ pub enum QueryReply {
     /// Internal and unstable.
     #[doc(hidden)]
     RemovedFiles(Vec<(FileId, u64)>, Option<Cursor>),
+    /// The report as JSON, so that a later release can add fields.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    Insight(String),
 }

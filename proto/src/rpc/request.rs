@@ -228,6 +228,10 @@ pub enum MetadataRequest {
     },
     /// Tells the leader about a gateway's traffic.
     ReportTraffic(crate::health::Traffic),
+    /// Returns a data node's byte counters. Sent by the leader.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    Activity,
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -321,7 +325,7 @@ impl MetadataRequest {
             Self::Gateways => CallKind::Gateways,
             Self::GrantKey { .. } => CallKind::GrantKey,
             Self::Network => CallKind::Network,
-            Self::Probe(_) => CallKind::Probe,
+            Self::Probe(_) | Self::Activity => CallKind::Probe,
             Self::StoreVersion { .. } => CallKind::StoreVersion,
             Self::ReportTraffic(_) => CallKind::ReportTraffic,
         }

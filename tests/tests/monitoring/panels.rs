@@ -79,6 +79,7 @@ fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
     cluster.devnet("kill", &cluster.leader(), &[]);
     wait_until("the next leader is scraped", LONG, || files() == 2);
     let of_cluster = [
+        panels_of("wmall-capacity.json"),
         panels_of("wmall-cluster.json"),
         panels_of("wmall-durability.json"),
     ]

@@ -13,7 +13,20 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-kv", &[]),
     ("wmall-placement", &["wmall-proto"]),
     ("wmall-pages", &[]),
-    ("wmall-dashboard", &["wmall-proto", "wmall-pages"]),
+    (
+        "wmall-insight",
+        &[
+            "wmall-proto",
+            "wmall-base",
+            "wmall-pages",
+            "wmall-placement",
+            "wmall-archive",
+        ],
+    ),
+    (
+        "wmall-dashboard",
+        &["wmall-proto", "wmall-pages", "wmall-insight"],
+    ),
     (
         "wmall-state",
         &[
@@ -62,6 +75,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-client-light",
             "wmall-client-store",
             "wmall-dashboard",
+            "wmall-insight",
             "wmall-proto",
             "wmall-kv",
             "wmall-manifest",
@@ -263,6 +277,7 @@ const PURE: &[&str] = &[
     "wmall-manifest",
     "wmall-placement",
     "wmall-dashboard",
+    "wmall-insight",
     "wmall-pages",
     "wmall-state",
     "wmall-rbft",

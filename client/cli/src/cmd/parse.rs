@@ -1,7 +1,6 @@
 //! Parsers for the values of command-line arguments.
 
 use wmall_client::{ClientError, Source};
-use wmall_proto::capacity::NewNodes;
 use wmall_proto::pg::MAX_PG_BITS;
 use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, ObjectName};
 
@@ -123,18 +122,6 @@ pub(crate) fn parse_setting(text: &str) -> Result<(String, String), String> {
     Ok((key.into(), value.into()))
 }
 
-/// Parses the count, capacity and zone of planned data nodes, such as `2x16T@hall-a`.
-pub(crate) fn parse_new_nodes(text: &str) -> Result<NewNodes, String> {
-    let malformed = || format!("{text:?} is not NxBYTES@ZONE, such as 2x16T@hall-a");
-    let (nodes, zone) = text.split_once('@').ok_or_else(malformed)?;
-    let (count, bytes) = nodes.split_once('x').ok_or_else(malformed)?;
-    Ok(NewNodes {
-        count: count.parse().map_err(|_| malformed())?,
-        bytes: parse_bytes(bytes)?,
-        zone: zone.parse().map_err(|_| malformed())?,
-    })
-}
-
 /// Parses a duration, or the word `forever`.
 pub(crate) fn parse_retention(text: &str) -> Result<std::time::Duration, String> {
     if text.trim().eq_ignore_ascii_case("forever") {
@@ -158,18 +145,6 @@ pub(crate) fn parse_bucket(text: &str) -> Result<BucketName, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn new_nodes_have_a_number_a_size_and_a_zone() {
-        let parsed = parse_new_nodes("2x16T@hall-a").unwrap();
-        assert_eq!(
-            (parsed.count, parsed.bytes, parsed.zone.as_str()),
-            (2, 16 << 40, "hall-a")
-        );
-        for bad in ["2x16T", "x16T@a", "2@a", "2x16Q@a", "2x1T@"] {
-            assert!(parse_new_nodes(bad).is_err(), "{bad}");
-        }
-    }
 
     #[test]
     fn ranges() {

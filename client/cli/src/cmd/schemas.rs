@@ -7,15 +7,17 @@ use wmall_chain_api::{BlockView, ValidatorsView};
 use wmall_chain_runtime::{gov, growth, mall, market, members, reserve};
 use wmall_client::{Audited, IngestedFile, PutSummary, VerifyReport};
 use wmall_devnet::NodeView;
+use wmall_insight::diagnosis::Diagnosed;
+use wmall_insight::plan::PlanOutcome;
+use wmall_insight::progress::JobProgress;
 use wmall_metadata_node::{Rebuilt, Recovered, SnapshotSummary, Standing};
-use wmall_proto::capacity::{CapacityReport, Forecast, PlannedCapacity};
+use wmall_proto::capacity::Forecast;
 use wmall_proto::chunk::ChunkView;
 use wmall_proto::event::Event;
 use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
 use wmall_proto::grade::GradeCounts;
-use wmall_proto::health::Finding;
 use wmall_proto::identity::{Actor, AuditRecord, TokenRecord, User};
-use wmall_proto::job::JobView;
+use wmall_proto::insight::UsageRecord;
 use wmall_proto::layout::LayoutView;
 use wmall_proto::pool::Pool;
 use wmall_proto::rpc::SnapshotInfo;
@@ -167,14 +169,15 @@ fn of_store(all: &mut Outputs) {
 
 fn of_operators(all: &mut Outputs) {
     all.add::<super::cluster::status::ShownStatus>(&["status"]);
-    all.add::<Vec<Finding>>(&["health"]);
+    all.add::<Vec<Diagnosed>>(&["health"]);
     all.add::<Vec<doctor::Check>>(&["doctor"]);
     all.add::<Vec<String>>(&["dashboard"]);
     all.add::<Vec<Event>>(&["events"]);
-    all.add::<CapacityReport>(&["capacity"]);
+    all.add::<capacity::ShownCapacity>(&["capacity"]);
     all.add::<Option<Forecast>>(&["capacity forecast"]);
     all.add::<capacity::WithChain>(&["capacity forecast"]);
-    all.add::<PlannedCapacity>(&["capacity plan"]);
+    all.add::<Vec<UsageRecord>>(&["capacity history"]);
+    all.add::<PlanOutcome>(&["capacity plan"]);
     all.add::<Vec<NodeStatus>>(&["node ls", "disk ls"]);
     all.add::<topology::Graded<NodeStatus>>(&["node show", "disk show"]);
     all.add::<StopView>(&["node ok-to-stop"]);
@@ -188,8 +191,8 @@ fn of_operators(all: &mut Outputs) {
         "layout apply",
         "layout revert",
     ]);
-    all.add::<Vec<JobView>>(&["job ls"]);
-    all.add::<JobView>(&[
+    all.add::<Vec<JobProgress>>(&["job ls"]);
+    all.add::<JobProgress>(&[
         "job show",
         "job watch",
         "job pause",

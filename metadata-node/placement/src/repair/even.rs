@@ -1,6 +1,8 @@
 //! Rebalancing: moves slots from disks above their fair share to disks below it, when no other moves are
 //! pending.
 
+use std::collections::BTreeMap;
+
 use wmall_proto::PoolId;
 
 use super::{PlannedMove, Planner, Reason, without};
@@ -34,6 +36,8 @@ impl Planner<'_> {
     ) -> bool {
         let snapshot = self.snapshot;
         let mut later = false;
+        // The disks that `right` accepts, by pool and source. They change only with a move.
+        let mut accepted = BTreeMap::new();
         for group in &snapshot.groups {
             let moves_now = group.moves();
             if !moves_now && group.live() < group.slots.len() {
@@ -55,14 +59,22 @@ impl Planner<'_> {
                 if from.draining {
                     return None;
                 }
+                let pool = group.key.0;
+                let destinations =
+                    accepted
+                        .entry((pool, from.candidate.disk))
+                        .or_insert_with(|| {
+                            let all = snapshot.disks.values();
+                            Vec::from_iter(
+                                all.filter(|to| to.takes() && right(&self.loads, pool, from, to)),
+                            )
+                        });
                 let others = without(&candidates, slot);
                 let fits = |to: &&DiskFact| {
-                    to.takes()
-                        && right(&self.loads, group.key.0, from, to)
-                        && self.loads.free(to.candidate.disk, Reason::Balance) >= group.slot_bytes
+                    self.loads.free(to.candidate.disk, Reason::Balance) >= group.slot_bytes
                         && rule.allows(&others, &to.candidate)
                 };
-                let fitting: Vec<&DiskFact> = snapshot.disks.values().filter(fits).collect();
+                let fitting: Vec<&DiskFact> = destinations.iter().copied().filter(fits).collect();
                 // A placement group that is already moving may allow a move later. Its move in flight is
                 // already counted in the destination's load.
                 later |= !fitting.is_empty();
@@ -78,6 +90,7 @@ impl Planner<'_> {
             });
             if let Some((slot, to)) = better {
                 moves.push(self.charge(group, slot, to, Reason::Balance));
+                accepted.clear();
             }
         }
         later

@@ -27,6 +27,7 @@ pub(crate) mod tickets;
 mod undelete;
 mod upkeep;
 pub(crate) mod uploads;
+mod usage_history;
 mod versions;
 
 pub use moves::clean_groups;

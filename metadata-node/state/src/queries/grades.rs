@@ -199,7 +199,7 @@ impl State {
         ))
     }
 
-    fn ticketed(&self, derived: &Derived) -> Result<Ticketed, StoreError> {
+    pub(super) fn ticketed(&self, derived: &Derived) -> Result<Ticketed, StoreError> {
         let topology = &derived.topology;
         let mut ticketed = Ticketed::new();
         each(&*self.store, keys::TICKETS, |key, value| {

@@ -4,9 +4,11 @@
 pub(crate) mod challenge_targets;
 mod copies;
 mod delimited;
+mod endangered;
 mod gateway;
 pub(crate) mod grades;
 mod grants;
+mod kept;
 pub(crate) mod missing;
 pub(crate) mod places;
 pub(crate) mod ranges;
@@ -247,6 +249,7 @@ impl State {
             | Query::Holdings
             | Query::Upkeep
             | Query::Traffic
+            | Query::Insight(_)
             | Query::MovePlan(..)
             | Query::RulePlan(..)
             | Query::Layout

@@ -401,6 +401,27 @@ fn samples_are_kept_for_thirty_days_and_a_clock_that_went_back_adds_none() {
 }
 
 #[test]
+fn history_keeps_thirteen_months_in_bounded_space() {
+    const HOUR_MS: u64 = 3_600_000;
+    let mut m = Machine::new();
+    let hours = (0..500 * 24).step_by(12).chain([900_000]);
+    for at_ms in hours.map(|hour| hour * HOUR_MS) {
+        let record = wmall_proto::insight::UsageRecord {
+            at_ms,
+            ..Default::default()
+        };
+        m.run(Command::RecordHistory(record)).unwrap();
+    }
+
+    // The last record came from a clock that was a century ahead.
+    let history = reopened(&m).state.usage_history().unwrap();
+    let hours = Vec::from_iter(history.iter().map(|record| record.at_ms / HOUR_MS));
+    assert_eq!(hours.len(), 448);
+    assert!(hours[446] - hours[0] > 397 * 24);
+    assert_eq!([hours[1] - hours[0], hours[446] - hours[445]], [24, 12]);
+}
+
+#[test]
 fn challenges_target_only_pieces_that_the_disk_should_have() {
     let mut m = Machine::new();
     assert_eq!(

@@ -3,32 +3,41 @@
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_proto::NodeName;
-use wmall_proto::capacity::{
-    CapacityLevel, CapacityPlan, CapacityReport, Crossing, Forecast, Loss, NewNodes, PeerAdvice,
-};
+use wmall_client::Client;
+use wmall_insight::tables;
+use wmall_insight::usage::{Parts, Usage};
+use wmall_proto::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, Loss};
+use wmall_proto::insight::{InsightQuery, UsageRecord};
 
 use super::growth::ChainGrowth;
+use super::insight::{describe_tables, report};
+use super::scenario::{ScenarioArgs, needs_upgrade};
 use crate::cmd::context::Context;
-use crate::cmd::parse::parse_new_nodes;
 use crate::exit::Failure;
 use crate::output::{bytes, date, ratio, table};
 
+/// Number of disks in a table. JSON has all of them.
+const FULLEST_DISKS: usize = 12;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum CapacityCommand {
-    /// Forecast when the cluster will be full, and how many data nodes to add.
-    Forecast,
-    /// Preview how full the cluster would be after adding or removing nodes.
+    /// Forecast when the cluster will be full, and which data nodes to add.
+    Forecast(ScenarioArgs),
+    /// Preview how full the cluster would be after some changes, and how much data would move.
     ///
     /// Nothing is changed.
-    Plan {
-        /// Data nodes to add, such as 2x16T@hall-a for two nodes of 16 TiB each in zone hall-a. Repeatable.
-        #[arg(long, value_name = "NxBYTES@ZONE", value_parser = parse_new_nodes)]
-        add: Vec<NewNodes>,
-        /// Name of a data node to remove. Repeatable.
-        #[arg(long, value_name = "NODE")]
-        remove: Vec<NodeName>,
-    },
+    Plan(ScenarioArgs),
+    /// List the usage of the last 13 months. JSON also has the pools and the largest buckets.
+    History,
+}
+
+/// How full the cluster and its parts are.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownCapacity {
+    #[serde(flatten)]
+    report: CapacityReport,
+    #[serde(flatten)]
+    usage: Usage,
 }
 
 /// The cluster's statistical capacity forecast, together with the measured growth of the chain's archive.
@@ -36,7 +45,10 @@ pub(crate) enum CapacityCommand {
 pub(crate) struct WithChain {
     #[serde(flatten)]
     forecast: Option<Forecast>,
-    chain: ChainGrowth,
+    #[serde(flatten)]
+    parts: Parts,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    chain: Option<ChainGrowth>,
 }
 
 pub(crate) async fn capacity(
@@ -44,54 +56,133 @@ pub(crate) async fn capacity(
     command: Option<CapacityCommand>,
 ) -> Result<(), Failure> {
     let store = context.connect().await?;
-    if let Some(CapacityCommand::Plan { add, remove }) = command {
-        let planned = store.plan_capacity(CapacityPlan { add, remove }).await?;
-        let now = store.status().await?;
-        store.close().await;
-        return context.format.print(&planned, |planned| {
-            let forecast = describe_forecast(planned.forecast.as_ref(), now.now_ms);
-            let present = ratio(now.capacity.ratio_ppm);
-            format!(
-                "current ratio {present}; with the planned changes:\n{}\n\n{forecast}",
-                describe(&planned.capacity)
-            )
-        });
-    }
-    let status = store.status().await?;
-    let growth = match &command {
-        // The store's forecast is still useful if the chain cannot be queried.
-        Some(CapacityCommand::Forecast) => ChainGrowth::read(context, &store, &status)
-            .await
-            .unwrap_or_else(|failure| {
-                eprintln!("cannot determine the chain's growth: {}", failure.reason());
-                None
-            }),
-        _ => None,
+    let result = match command {
+        None => show(context, &store).await,
+        Some(CapacityCommand::Forecast(changes)) => forecast(context, &store, changes).await,
+        Some(CapacityCommand::Plan(changes)) => plan(context, &store, changes).await,
+        Some(CapacityCommand::History) => history(context, &store).await,
     };
     store.close().await;
-    match command {
-        None => context.format.print(&status.capacity, describe),
-        Some(_) => {
-            let now = status.now_ms;
-            let Some(growth) = growth else {
-                let describe =
-                    |forecast: &Option<Forecast>| describe_forecast(forecast.as_ref(), now);
-                return context.format.print(&status.forecast, describe);
-            };
-            let all = WithChain {
-                forecast: status.forecast,
-                chain: growth,
-            };
-            context.format.print(&all, |all| {
-                describe_forecast(all.forecast.as_ref(), now) + &all.chain.describe(now)
-            })
-        }
-    }
+    result
+}
+
+async fn usage(store: &Client) -> Result<Usage, Failure> {
+    Ok(report(store, InsightQuery::Usage)
+        .await?
+        .unwrap_or_default())
+}
+
+async fn show(context: &Context, store: &Client) -> Result<(), Failure> {
+    let shown = ShownCapacity {
+        report: store.status().await?.capacity,
+        usage: usage(store).await?,
+    };
+    context
+        .format
+        .print(&shown, |ShownCapacity { report, usage }| {
+            describe(report)
+                + &describe_parts(&usage.parts)
+                + &describe_tables([
+                    tables::accounts(&usage.accounts),
+                    tables::buckets(&usage.buckets),
+                ])
+        })
+}
+
+async fn history(context: &Context, store: &Client) -> Result<(), Failure> {
+    let records: Vec<UsageRecord> = report(store, InsightQuery::History)
+        .await?
+        .ok_or_else(needs_upgrade)?;
+    context
+        .format
+        .print(&records, |records| match records.is_empty() {
+            true => {
+                "no history yet: usage is recorded once an hour, from feature level 8 on".into()
+            }
+            false => describe_tables([tables::history(records)])
+                .trim_start_matches('\n')
+                .into(),
+        })
+}
+
+async fn plan(context: &Context, store: &Client, changes: ScenarioArgs) -> Result<(), Failure> {
+    let outcome = changes.evaluate(store).await?;
+    let now = store.status().await?;
+
+    context.format.print(&outcome, |outcome| {
+        let transfers = outcome
+            .transfers
+            .iter()
+            .flat_map(|all| [tables::harms(all), tables::effects(all)].concat());
+        format!(
+            "current ratio {}; with the planned changes:\n{}\n\n{}{}\n\n{}",
+            ratio(now.capacity.ratio_ppm),
+            describe(&outcome.whole.capacity),
+            Vec::from_iter(transfers).join("\n"),
+            describe_parts(&outcome.parts),
+            describe_forecast(outcome.whole.forecast.as_ref(), now.now_ms),
+        )
+    })
+}
+
+async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> Result<(), Failure> {
+    let mut status = store.status().await?;
+    let mut harms = Vec::new();
+    let parts = if changes == ScenarioArgs::default() {
+        usage(store).await?.parts
+    } else {
+        let outcome = changes.evaluate(store).await?;
+        harms.extend(outcome.transfers.iter().flat_map(tables::harms));
+        status.capacity = outcome.whole.capacity;
+        status.forecast = outcome.whole.forecast;
+        outcome.parts
+    };
+    harms.iter().for_each(|harm| eprintln!("warning: {harm}"));
+
+    // The store's forecast is still useful if the chain cannot be queried.
+    let chain = ChainGrowth::read(context, store, &status)
+        .await
+        .unwrap_or_else(|failure| {
+            eprintln!("cannot determine the chain's growth: {}", failure.reason());
+            None
+        });
+
+    let text = describe_forecast(status.forecast.as_ref(), status.now_ms)
+        + &chain
+            .as_ref()
+            .map(|chain| chain.describe(status.now_ms))
+            .unwrap_or_default()
+        + &describe_parts(&parts);
+    let is_known = status.forecast.is_some() || chain.is_some();
+    let shown = is_known.then_some(WithChain {
+        forecast: status.forecast,
+        parts,
+        chain,
+    });
+    context.format.print(&shown, |_| text.clone())
+}
+
+fn describe_parts(parts: &Parts) -> String {
+    let advice = parts
+        .to_add
+        .as_ref()
+        .map_or(String::new(), |nodes| format!("\n\n{}", nodes.describe()));
+    let rest = match parts.disks.len().saturating_sub(FULLEST_DISKS) {
+        0 => String::new(),
+        count => format!("\nand {count} more disks; `-o json` lists all"),
+    };
+    advice
+        + &describe_tables([
+            tables::pools(parts),
+            tables::zones(parts),
+            tables::disks(parts, FULLEST_DISKS),
+        ])
+        + &rest
 }
 
 fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
     let Some(forecast) = forecast else {
-        return "not enough data for a forecast yet: usage is sampled once an hour".into();
+        return "not enough data for a forecast yet: usage is sampled once an hour; assume a rate with --grow".into();
     };
     let per_day = |n: i64| {
         let sign = if n < 0 { "-" } else { "" };
@@ -105,23 +196,17 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
             date(c.p90_ms, now_ms),
         ],
     };
-    let count =
-        |n: Option<u32>| n.map_or_else(|| "no number of nodes is enough".into(), |n| n.to_string());
-    let PeerAdvice {
-        peer_bytes,
-        now,
-        in_90_days,
-    } = &forecast.peers;
+    let basis = match forecast.samples {
+        0 => ", as assumed".into(),
+        samples => format!(
+            "; 10% chance of more than {}\nfrom    {samples} samples over {:.1} days",
+            per_day(forecast.growth_per_day_p90),
+            forecast.span_ms as f64 / 86_400_000.0
+        ),
+    };
     format!(
-        "growth  {} per day; 10% chance of more than {}\nfrom    {} samples over {:.1} days\npeers   nodes \
-         of {} to add to stay below 0.70: {} now, {} in 90 days\n\n{}",
+        "growth  {} of disk space per day{basis}\n\n{}",
         per_day(forecast.growth_per_day),
-        per_day(forecast.growth_per_day_p90),
-        forecast.samples,
-        forecast.span_ms as f64 / 86_400_000.0,
-        bytes(*peer_bytes),
-        count(*now),
-        count(*in_90_days),
         table(
             &["ratio", "expected (50%)", "early (10%)"],
             forecast.crossings.iter().map(row)
@@ -130,6 +215,13 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
 }
 
 fn describe(report: &CapacityReport) -> String {
+    if report.lacks_nodes() {
+        let fill = ratio(report.held_ppm);
+        return format!(
+            "too few nodes are in service for a pool's redundancy scheme; their disks are filled to {fill}"
+        );
+    }
+
     let meaning = match report.level {
         CapacityLevel::Safe => "below the warning threshold of 0.70",
         CapacityLevel::Warning => "above the warning threshold of 0.70: add disks or nodes",

@@ -7,20 +7,21 @@ use wmall_chain_api::StatusView;
 use wmall_client::{
     ChainClient, ChainError, Client, MAILBOX_FAILING, chain_health, harm_of_deletion,
 };
+use wmall_insight::diagnosis::{Tree, diagnose};
+use wmall_insight::survey::Survey;
 use wmall_mail::ServiceUrl;
-use wmall_proto::health::{
-    Finding, Severity, access_health, gateway_health, health_with, keep_deletion_held, worst,
-};
+use wmall_proto::health::{Finding, Severity, keep_deletion_held, worst};
 use wmall_proto::job::Operation;
-use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus, STORE_NETWORK};
-use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES, LIFECYCLE, WIDE_AREA};
+use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus};
+use wmall_proto::release::WIDE_AREA;
 use wmall_proto::status::ClusterStatus;
 use wmall_proto::{Address, BucketName};
 
+use super::insight::{describe_trees, survey};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::{printable, table};
+use crate::output::printable;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HealthCommand {
@@ -55,6 +56,7 @@ pub(crate) async fn run(
         );
         return report(
             context,
+            &Survey::default(),
             &[chain_health(&answers?), of_chain, of_mailbox].concat(),
         );
     }
@@ -72,48 +74,43 @@ pub(crate) async fn run(
         store.close().await;
         return Ok(());
     }
-    let status = store.status().await?;
+    let survey = survey(&store).await?;
     let (answers, of_chain, of_mailbox) = tokio::join!(
         validator_statuses(context),
         chain_findings(context),
         mailbox_findings(mailbox)
     );
-    let answers = answers?;
-    let of_store = store_network(&store, &status).await?;
-    let gateways = if status.feature_level >= GATEWAYS {
-        store.gateways().await?
-    } else {
-        Vec::new()
-    };
-    let is_access_held = status.feature_level >= GUARDED_RESTORES && store.is_access_held().await?;
-    let mut findings = health_with(
-        &status,
-        &[
-            gateway_health(&gateways),
-            access_health(is_access_held),
-            if status.feature_level >= LIFECYCLE {
-                store.upkeep().await?.findings()
-            } else {
-                Vec::new()
-            },
-            chain_health(&answers),
-            of_store.findings(&STORE_NETWORK),
-            of_chain,
-            of_mailbox,
-        ]
-        .concat(),
-    );
-    // Only validators know when deletion is safe again. If none are configured, the default advice explains
-    // what to check.
-    if status.deletion_held && harm_of_deletion(&answers, store.topology().version).is_some() {
-        keep_deletion_held(&mut findings);
-    }
+    let findings = all_findings(&store, &survey, &answers?, [of_chain, of_mailbox].concat());
     store.close().await;
-    report(context, &findings)
+    report(context, &survey, &findings)
 }
 
-fn report(context: &Context, findings: &[Finding]) -> Result<(), Failure> {
-    context.format.print(&findings, |all| describe(all))?;
+/// Returns the findings of the store and the validators, with `others`.
+pub(super) fn all_findings(
+    store: &Client,
+    survey: &Survey,
+    answers: &[(Address, Result<StatusView, ChainError>)],
+    others: Vec<Finding>,
+) -> Vec<Finding> {
+    let mut findings = survey.findings(&[chain_health(answers), others].concat());
+
+    // Only validators know when deletion is safe again. If none are configured, the default advice explains
+    // what to check.
+    if survey.status.deletion_held && harm_of_deletion(answers, store.topology().version).is_some()
+    {
+        keep_deletion_held(&mut findings);
+    }
+    findings
+}
+
+fn report(context: &Context, survey: &Survey, findings: &[Finding]) -> Result<(), Failure> {
+    let trees = diagnose(survey, findings);
+    let all = Vec::from_iter(trees.iter().flat_map(Tree::all));
+    context.format.print(&all, |all| match all.is_empty() {
+        true => "healthy: nothing needs attention".into(),
+        false => describe_trees(&trees),
+    })?;
+
     match worst(findings) {
         None => Ok(()),
         Some(worst) => {
@@ -187,26 +184,6 @@ pub(super) async fn archive_bucket(store: &Client) -> Result<Option<BucketName>,
         .into_iter()
         .map(|bucket| bucket.name)
         .find(wmall_archive::is_long_bucket))
-}
-
-fn describe(findings: &[Finding]) -> String {
-    if findings.is_empty() {
-        return "healthy: nothing needs attention".into();
-    }
-    let severity = |f: &Finding| match f.severity {
-        _ if f.muted => "muted",
-        Severity::Error => "error",
-        Severity::Warning => "warning",
-    };
-    let row = |f: &Finding| {
-        vec![
-            severity(f).into(),
-            f.code.into(),
-            f.what.clone(),
-            f.advice.into(),
-        ]
-    };
-    table(&["", "code", "what", "try"], findings.iter().map(row))
 }
 
 /// Returns the findings about the validators' links and the ledger's backlog.

@@ -4,12 +4,14 @@ use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use wmall_client::Client;
+use wmall_insight::progress::JobProgress;
 use wmall_proto::job::{JobChange, JobKind, JobState, JobView, Operation};
 
+use super::insight::survey;
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::{bytes, table, time};
+use crate::output::{bytes, printable, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
@@ -52,35 +54,44 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
-    let change = match command {
+    let change = async |number, change| {
+        store.operate(Operation::Job { number, change }).await?;
+        store.job(number).await
+    };
+
+    let job = match command {
         JobCommand::Ls => {
-            let jobs = store.jobs().await?;
+            let survey = survey(&store).await?;
+            let jobs = Vec::from_iter(
+                store
+                    .jobs()
+                    .await?
+                    .into_iter()
+                    .map(|view| JobProgress::of(view, &survey)),
+            );
             store.close().await;
             return context.format.print(&jobs, |jobs| list(jobs));
         }
-        JobCommand::Show { number } => {
-            let job = store.job(number).await?;
-            store.close().await;
-            return context.format.print(&job, describe);
-        }
-        JobCommand::Watch { number, wait } => {
-            let job = wait_for_job(context, &store, number, wait).await?;
-            store.close().await;
-            return context.format.print(&job, describe);
-        }
-        JobCommand::Pause { number } => (number, JobChange::Pause),
-        JobCommand::Resume { number } => (number, JobChange::Resume),
-        JobCommand::Cancel { number } => (number, JobChange::Cancel),
+        JobCommand::Show { number } => store.job(number).await?,
+        JobCommand::Watch { number, wait } => wait_for_job(context, &store, number, wait).await?,
+        JobCommand::Pause { number } => change(number, JobChange::Pause).await?,
+        JobCommand::Resume { number } => change(number, JobChange::Resume).await?,
+        JobCommand::Cancel { number } => change(number, JobChange::Cancel).await?,
     };
-    store
-        .operate(Operation::Job {
-            number: change.0,
-            change: change.1,
-        })
-        .await?;
-    let job = store.job(change.0).await?;
+
+    let job = explained(&store, job).await;
     store.close().await;
     context.format.print(&job, describe)
+}
+
+/// Adds the reason why a job is stalled, if the leader can be asked.
+pub(crate) async fn explained(store: &Client, view: JobView) -> JobProgress {
+    JobProgress::of(view, &survey(store).await.unwrap_or_default())
+}
+
+async fn progress_and_state(store: &Client, view: JobView) -> String {
+    let job = explained(store, view).await;
+    format!("{}; {}", progress(&job.view), printable(&job.state()))
 }
 
 /// Waits up to `limit` for a job to finish. Fails on timeout, and if the job was cancelled, because its work
@@ -106,13 +117,16 @@ pub(crate) async fn wait_for_job(
             JobState::Running | JobState::Paused => {}
         }
         if begun.elapsed() >= limit {
-            let reason = format!("timed out waiting for job {number}: {}", progress(&view));
+            let reason = format!(
+                "timed out waiting for job {number}: {}",
+                progress_and_state(store, view).await
+            );
             return Err(Failure::goes_on(reason)
                 .hint(format!("keep waiting with `wmall job watch {number}`")));
         }
         if told.elapsed() >= PROGRESS_INTERVAL && !context.quiet {
             told = Instant::now();
-            eprintln!("job {number}: {}", progress(&view));
+            eprintln!("job {number}: {}", progress_and_state(store, view).await);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -141,14 +155,15 @@ fn span(ms: u64) -> String {
     humantime::format_duration(Duration::from_secs(ms.div_ceil(1000))).to_string()
 }
 
-fn list(jobs: &[JobView]) -> String {
-    let row = |v: &JobView| {
+fn list(jobs: &[JobProgress]) -> String {
+    let row = |job: &JobProgress| {
+        let v = &job.view;
         let permille = v.permille();
         vec![
             v.job.number.to_string(),
             v.job.kind.as_str().into(),
             v.job.what.clone(),
-            v.job.state.as_str().into(),
+            printable(&job.state()),
             format!("{}.{}%", permille / 10, permille % 10),
             v.eta_ms.map_or_else(|| "-".into(), span),
             time(v.job.created_ms),
@@ -160,20 +175,17 @@ fn list(jobs: &[JobView]) -> String {
     )
 }
 
-pub(crate) fn describe(view: &JobView) -> String {
+pub(crate) fn describe(explained: &JobProgress) -> String {
+    let view = &explained.view;
     let job = &view.job;
     let ended = job.ended_ms.map_or_else(|| "-".into(), time);
-    let stuck = match view.stuck {
-        0 => String::new(),
-        n => format!("\nstuck     {n} slots cannot be placed on any disk; see `wmall node ls`"),
-    };
     format!(
         "job       {} ({} {})\nstate     {}\nprogress  {}\nbytes     {} in total (estimated)\nbegun     \
-         {}\nended     {ended}{stuck}",
+         {}\nended     {ended}",
         job.number,
         job.kind.as_str(),
         job.what,
-        job.state.as_str(),
+        printable(&explained.state()),
         progress(view),
         bytes(job.bytes),
         time(job.created_ms),

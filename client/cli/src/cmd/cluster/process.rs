@@ -50,7 +50,8 @@ impl Validators {
 
 fn unknown(name: &NodeName) -> RpcError {
     RpcError::not_found(format!("node or running validator named {name}"))
-        .hint("`wmall status` lists the nodes, and `wmall chain status` the validators")
+        .hint("`wmall status` lists the nodes, gateways and validators; list a follower in `[chain] validators` too. \
+         A client or a mirror may stop at any time")
 }
 
 fn is_in_map(store: &Client, name: &NodeName) -> bool {
@@ -93,8 +94,11 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     let store = context.connect().await?;
     // Get the current map from the leader: a lagging member may not know a node that has just joined.
     store.current_topology().await?;
-    let (nodes, others): (Vec<_>, Vec<_>) =
-        names.into_iter().partition(|name| is_in_map(&store, name));
+    let gateways = store.traffic().await?;
+    let is_of_store = |name: &NodeName| {
+        is_in_map(&store, name) || gateways.iter().any(|gateway| gateway.name == *name)
+    };
+    let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_of_store);
     let view = store.stop_view(nodes).await;
     store.close().await;
     let view = view?;
@@ -104,7 +108,7 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
         let chain = if others.is_empty() {
             ""
         } else {
-            "\nthe chain can continue without these validators"
+            "\nthe chain can continue without these validators and followers"
         };
         format!("chunks now:       {now}\nduring the stop:  {without}{chain}")
     })?;

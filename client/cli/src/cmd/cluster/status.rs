@@ -1,15 +1,23 @@
 //! `wmall status`: prints a summary of the cluster.
 
-use wmall_client::Client;
+use wmall_chain_api::StatusView;
+use wmall_client::{ChainError, Client};
+use wmall_insight::diagnosis::{Diagnosed, Tree, diagnose};
+use wmall_insight::progress::{JobProgress, MirrorLag, Recovery};
+use wmall_insight::tables::{self, Table};
+use wmall_insight::work::{Activity, Endangered};
+use wmall_proto::Address;
 use wmall_proto::health::{GatewayTraffic, heard};
 use wmall_proto::status::ClusterStatus;
 use wmall_runtime::live::BY_HAND;
 
+use super::health::{all_findings, validator_statuses};
+use super::insight::{describe_tables, describe_trees, survey};
 use crate::cmd::context::Context;
 use crate::cmd::render::nodes;
 use crate::exit::Failure;
 use crate::format::Format;
-use crate::output::{bytes, table};
+use crate::output::{bytes, printable, table};
 
 /// The state of the cluster.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -18,48 +26,108 @@ pub(crate) struct ShownStatus {
     status: ClusterStatus,
     /// The gateways that should be running.
     gateways: Vec<GatewayTraffic>,
+    /// The store's findings, each cause before its consequences. `wmall health` adds those of the chain.
+    findings: Vec<Diagnosed>,
+    /// The way back to full redundancy.
+    recovery: Recovery,
+    /// Up to 100 buckets that have chunks in danger, or worse. Empty except for an operator.
+    endangered: Vec<Endangered>,
+    /// The unfinished jobs. Empty for a user.
+    active_jobs: Vec<JobProgress>,
+    /// The mirrors that report to the cluster.
+    mirrors: Vec<MirrorLag>,
+    /// The cluster's traffic in the last hour, oldest first. A new leader starts without it.
+    activity: Vec<Activity>,
 }
 
 pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     let store = context.connect().await?;
-    let status = store.status().await?;
-    let gateways = store.traffic().await?;
-    let changed = if context.format == Format::Table {
-        changed_settings(&store, &status).await
-    } else {
-        String::new()
+    let (survey, gateways) = tokio::join!(survey(&store), store.traffic());
+    let survey = survey?;
+
+    // A script's status does not wait for validators.
+    let (changed, validators) = match context.format {
+        Format::Table => (
+            changed_settings(&store, &survey.status).await,
+            validator_statuses(context).await?,
+        ),
+        _ => Default::default(),
     };
+    let trees = diagnose(
+        &survey,
+        &all_findings(&store, &survey, &validators, Vec::new()),
+    );
     store.close().await;
-    let halt = if context.format == Format::Table {
-        chain_halt(context).await?
-    } else {
-        None
+
+    let shown = ShownStatus {
+        gateways: gateways?,
+        findings: trees.iter().flat_map(Tree::all).cloned().collect(),
+        recovery: Recovery::of(&survey),
+        active_jobs: JobProgress::all(&survey),
+        mirrors: MirrorLag::all(&survey),
+        endangered: survey.work.endangered,
+        activity: survey.work.activity,
+        status: survey.status,
     };
-    let halt = halt
-        .map(|halt| format!("{halt}\nThe store: "))
-        .unwrap_or_default();
-    let rows = gateways.iter().map(|gateway| gateway.cells(bytes).to_vec());
-    let traffic = if gateways.is_empty() {
-        String::new()
-    } else {
-        format!("\n\n{}", table(&GatewayTraffic::COLUMNS, rows))
-    };
-    context
-        .format
-        .print(&ShownStatus { status, gateways }, |shown| {
-            format!("{halt}{}{traffic}{changed}", describe(&shown.status))
-        })
+    context.format.print(&shown, |shown| {
+        let halt =
+            chain_halt(&validators).map_or(String::new(), |halt| format!("{halt}\nThe store: "));
+        let gateways = shown
+            .gateways
+            .iter()
+            .map(|gateway| gateway.cells(bytes).to_vec());
+        let tables = describe_tables([
+            Table::new(&GatewayTraffic::COLUMNS.join("|"), gateways),
+            tables::mirrors(&shown.mirrors),
+            validator_table(&validators),
+        ]);
+        format!(
+            "{halt}{}{}\n\n{}{tables}{changed}",
+            shown.status.summary,
+            describe_trouble(shown, &trees),
+            describe(shown)
+        )
+    })
 }
 
+type Validators = [(Address, Result<StatusView, ChainError>)];
+
 /// Says why the configured chain produces no blocks, if it does not.
-async fn chain_halt(context: &Context) -> Result<Option<String>, Failure> {
-    let statuses = super::health::validator_statuses(context).await?;
+fn chain_halt(statuses: &Validators) -> Option<String> {
     if !statuses.is_empty() && statuses.iter().all(|(_, status)| status.is_err()) {
-        return Ok(Some(
-            "The chain may be halted: no validator responds".into(),
-        ));
+        return Some("The chain may be halted: no validator responds".into());
     }
-    Ok(wmall_client::halt_of(&statuses).map(|why| format!("The chain is halted: {why}")))
+    wmall_client::halt_of(statuses).map(|why| format!("The chain is halted: {why}"))
+}
+
+fn validator_table(statuses: &Validators) -> Table {
+    let rows = statuses.iter().map(|(address, status)| match status {
+        Ok(status) => vec![
+            printable(&status.name),
+            printable(&status.state),
+            status.final_height.to_string(),
+            status
+                .final_height
+                .saturating_sub(status.persisted_height)
+                .to_string(),
+        ],
+        Err(_) => vec![address.to_string(), "not responding".into()],
+    });
+    Table::new("validator|state|final height|not archived", rows)
+}
+
+fn describe_trouble(shown: &ShownStatus, trees: &[Tree]) -> String {
+    let mut text = String::new();
+    if shown.recovery != Recovery::Complete {
+        text += &format!("\n{}", shown.recovery.describe());
+    }
+    if !trees.is_empty() {
+        text += &format!("\n\n{}", describe_trees(trees));
+    }
+    text + &describe_tables([
+        tables::endangered(&shown.endangered),
+        tables::jobs(&shown.active_jobs),
+    ])
 }
 
 /// Returns a table of the settings that were changed at run time and differ from the nodes' configuration
@@ -96,7 +164,16 @@ async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
     )
 }
 
-fn describe(status: &ClusterStatus) -> String {
+fn describe(
+    ShownStatus {
+        status, activity, ..
+    }: &ShownStatus,
+) -> String {
+    let traffic = activity.last().map_or(String::new(), |now| {
+let [read, written, repaired, scrubbed] = [now.read, now.written, now.repaired, now.scrubbed].map(bytes);
+format!("traffic   {read}/s read, {written}/s written, {repaired}/s repaired, {scrubbed}/s scrubbed\n")
+});
+
     let c = &status.chunks;
     let members = status.members.iter().map(|m| {
         let role = if m.leader { "leader" } else { "follower" };
@@ -115,11 +192,10 @@ fn describe(status: &ClusterStatus) -> String {
         ]
     });
     format!(
-        "{}\n\nchunks    {} stable, {} warning, {} danger, {} unavailable, {} lost\ndata      {} files, {} \
+        "{traffic}chunks    {} stable, {} warning, {} danger, {} unavailable, {} lost\ndata      {} files, {} \
          objects, {} ({} at full redundancy), {} repair tickets\nrepair    {} slots moving, {} queued, {} \
          that no disk can take{}\ntrash     {} removed objects, {} chunks ({}) to be deleted{}\ncluster   \
          {}\n\n{}\n\n{}",
-        status.summary,
         c.stable,
         c.warning,
         c.danger,

@@ -30,12 +30,12 @@ pub(crate) enum NodeCommand {
         /// Name of the data node.
         name: NodeName,
     },
-    /// Check whether nodes or validators can safely be stopped together.
+    /// Check whether nodes, gateways, followers or validators can safely be stopped together.
     ///
     /// Exits with 5 if data could not be read or written without them, taking into account the nodes that are
     /// already down.
     OkToStop {
-        /// Names of the data nodes, metadata nodes or validators to stop.
+        /// Names of the data nodes, metadata nodes, gateways, followers or validators to stop.
         #[arg(required = true)]
         names: Vec<NodeName>,
     },

@@ -11,7 +11,7 @@ use wmall_proto::lifecycle::{
 use wmall_proto::{BucketName, PoolName};
 use wmall_runtime::human::show_ms;
 
-use crate::cmd::cluster::job::{describe, wait_for_job};
+use crate::cmd::cluster::job::{describe, explained, wait_for_job};
 use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_bytes, parse_duration};
@@ -197,7 +197,7 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
     } else {
         store.job(number).await?
     };
-    context.format.print(&job, describe)
+    context.format.print(&explained(store, job).await, describe)
 }
 
 pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCommand) -> Outcome {

@@ -1,0 +1,108 @@
+//! Fetches the leader's reports for operators, and prints their trees and tables.
+
+use serde::de::DeserializeOwned;
+use wmall_client::{Client, ClientError};
+use wmall_insight::diagnosis::Tree;
+use wmall_insight::survey::Survey;
+use wmall_insight::tables::Table;
+use wmall_proto::RpcError;
+use wmall_proto::health::{Finding, Severity};
+use wmall_proto::insight::InsightQuery;
+use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES, LIFECYCLE, WIDE_AREA};
+
+use crate::exit::Failure;
+use crate::output::{printable, table};
+
+/// Returns `None` if the cluster runs a release without this report.
+pub(super) async fn report<T: DeserializeOwned>(
+    store: &Client,
+    query: InsightQuery,
+) -> Result<Option<T>, Failure> {
+    let parsed = store
+        .insight(query)
+        .await?
+        .map(|json| serde_json::from_str(&json));
+    Ok(parsed.transpose().map_err(RpcError::internal)?)
+}
+
+async fn only_if<T: Default>(
+    is_supported: bool,
+    call: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, Failure> {
+    Ok(if is_supported {
+        call.await?
+    } else {
+        T::default()
+    })
+}
+
+pub(super) async fn survey(store: &Client) -> Result<Survey, Failure> {
+    let status = store.status().await?;
+    let level = status.feature_level;
+    let (gateways, network, upkeep, is_access_held, work) = tokio::try_join!(
+        only_if(level >= GATEWAYS, Box::pin(store.gateways())),
+        only_if(level >= WIDE_AREA, Box::pin(store.network())),
+        only_if(level >= LIFECYCLE, Box::pin(store.upkeep())),
+        only_if(level >= GUARDED_RESTORES, Box::pin(store.is_access_held())),
+        Box::pin(report(store, InsightQuery::Work)),
+    )?;
+
+    Ok(Survey {
+        status,
+        gateways,
+        network,
+        upkeep,
+        is_access_held,
+        work: work.unwrap_or_default(),
+    })
+}
+
+/// Formats the tables that have rows, each after an empty line.
+pub(super) fn describe_tables(all: impl IntoIterator<Item = Table>) -> String {
+    let describe = |Table { columns, rows }| {
+        format!(
+            "\n\n{}",
+            table(&Vec::from_iter(columns.iter().map(String::as_str)), rows)
+        )
+    };
+    all.into_iter()
+        .filter(|one| !one.rows.is_empty())
+        .map(describe)
+        .collect()
+}
+
+fn severity(finding: &Finding) -> &'static str {
+    match finding.severity {
+        _ if finding.muted => "muted",
+        Severity::Error => "error",
+        Severity::Warning => "warning",
+    }
+}
+
+pub(super) fn describe_trees(trees: &[Tree]) -> String {
+    let describe = |tree: &Tree| {
+        let mut lines = Vec::new();
+        for one in tree.all() {
+            let Finding { code, what, .. } = &one.finding;
+            let branch = one
+                .depth
+                .checked_sub(1)
+                .map_or(String::new(), |depth| "  ".repeat(depth) + "└ ");
+            lines.push(format!(
+                "{:<8} {branch}{code}: {}",
+                severity(&one.finding),
+                printable(what)
+            ));
+        }
+
+        for remedy in &tree.root.remedies {
+            let command = remedy
+                .command
+                .as_ref()
+                .map_or(String::new(), |command| format!(": `{command}`"));
+            lines.push(format!("try      {}{command}", printable(&remedy.purpose)));
+        }
+        lines.join("\n")
+    };
+    Vec::from_iter(trees.iter().map(describe)).join("\n\n")
+}

@@ -1,0 +1,101 @@
+//! The demo's last scene: a node is lost for good, backfill restores redundancy, and the capacity alarm rises.
+//!
+//! It needs small disks and a short grace period, so it has a cluster of its own.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use wmall_client::{Client, PutOptions};
+use wmall_proto::capacity::CapacityLevel;
+use wmall_proto::rpc::Ack;
+use wmall_proto::status::ClusterStatus;
+
+use crate::cluster::{Devnet, UpOptions};
+use crate::demo_chain::Say;
+use crate::error::DevnetError;
+
+const DISK_BYTES: u64 = 256 << 20;
+/// Three copies of this fill four disks to 0.54, and three to 0.72.
+const CONTENT_BYTES: usize = 161 << 20;
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(crate) async fn run(directory: &Path, binary: &Path, say: Say<'_>) -> Result<(), DevnetError> {
+    say(
+        "14. Starting a second cluster of four small data nodes, which rebuilds a lost node after seconds instead of minutes:",
+    );
+    let mut options = UpOptions {
+        metadata: 1,
+        data: 4,
+        pg_bits: 3,
+        detach: false,
+        ..UpOptions::default()
+    };
+    options.settings.max_bytes = DISK_BYTES;
+    options.settings.down_grace = Duration::from_secs(4);
+
+    let mut devnet = Devnet::up(directory, binary, &options).await?;
+    let outcome = scenes(&mut devnet, say).await;
+    outcome.and(devnet.down())
+}
+
+async fn scenes(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError> {
+    let store = devnet.connect().await?;
+    let mut content = vec![0; CONTENT_BYTES];
+    blake3::Hasher::new().finalize_xof().fill(&mut content);
+    let options = PutOptions {
+        ack: Ack::All,
+        chunk_size: Some(1 << 20),
+        ..PutOptions::default()
+    };
+    store.put(&mut &content[..], &options).await?;
+    show_when(&store, "half full", |_| true, say).await?;
+
+    say(
+        "15. Killing data-4 for good. Grades fall, backfill copies its chunks, and the fuller disks raise the alarm:",
+    );
+    devnet.kill("data-4")?;
+    show_when(&store, "node lost", |status| status.chunks.warning > 0, say).await?;
+
+    let is_repaired = |status: &ClusterStatus| {
+        status.chunks.stable == status.chunks.total() && status.capacity.level > CapacityLevel::Safe
+    };
+    let status = show_when(&store, "backfilled", is_repaired, say).await?;
+    say(&format!("   {}", status.summary));
+
+    store.close().await;
+    Ok(())
+}
+
+/// Waits for a state, and prints its grades and its ratio.
+async fn show_when(
+    store: &Client,
+    state: &str,
+    is_reached: impl Fn(&ClusterStatus) -> bool,
+    say: Say<'_>,
+) -> Result<ClusterStatus, DevnetError> {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut status = store.status().await?;
+    while !is_reached(&status) {
+        if Instant::now() >= deadline {
+            return Err(DevnetError::Node(format!(
+                "timed out before the state `{state}`: {}",
+                status.summary
+            )));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        status = store.status().await?;
+    }
+
+    let ClusterStatus {
+        chunks, capacity, ..
+    } = &status;
+    say(&format!(
+        "   {state}: {} chunks stable, {} warning, {} danger; completeness ratio {:.2} ({})",
+        chunks.stable,
+        chunks.warning,
+        chunks.danger,
+        capacity.ratio_ppm as f64 / 1e6,
+        capacity.level.as_str()
+    ));
+    Ok(status)
+}

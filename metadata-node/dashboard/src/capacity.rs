@@ -1,0 +1,222 @@
+//! The pages about capacity: where the space goes, and what a change would do.
+
+use askama::Template;
+use wmall_insight::plan::PlanOutcome;
+use wmall_insight::tables;
+use wmall_insight::usage::{Parts, Usage};
+use wmall_pages::{Plot, Shape};
+use wmall_proto::insight::UsageRecord;
+
+use crate::html::{paragraph, section, table};
+use crate::{Head, render, tr, word, words};
+
+#[derive(Template)]
+#[template(path = "cards.html")]
+struct Page<'a> {
+    title: &'a str,
+    head: Head<'a>,
+    cards: String,
+}
+
+struct Input<'a> {
+    option: &'static str,
+    label: &'static str,
+    example: String,
+    value: &'a str,
+}
+
+#[derive(Template)]
+#[template(path = "plan_form.html")]
+struct PlanForm<'a> {
+    inputs: Vec<Input<'a>>,
+    error: Option<&'a String>,
+}
+
+fn advice(parts: &Parts) -> String {
+    parts
+        .to_add
+        .iter()
+        .map(|nodes| paragraph(&nodes.describe()))
+        .collect()
+}
+
+fn pools(parts: &Parts) -> String {
+    let note = word(
+        "Sizes are content, without redundancy. Pools share their disks, so their writable space does not add up.",
+    );
+    section(
+        "pools",
+        word("Pools"),
+        &(table(&tables::pools(parts), None) + &paragraph(note)),
+    )
+}
+
+fn zones_and_disks(parts: &Parts) -> String {
+    section("zones", word("Zones"), &table(&tables::zones(parts), None))
+        + &section(
+            "disks",
+            word("Disks, the fullest first"),
+            &table(&tables::disks(parts, usize::MAX), None),
+        )
+}
+
+fn history_chart(records: &[UsageRecord], head: Head<'_>) -> String {
+    let status = head.status;
+    let (unit, shift) = if status.capacity.total_bytes >> 40 > 0 {
+        ("TiB", 40)
+    } else {
+        ("GiB", 30)
+    };
+    let past = records
+        .iter()
+        .map(|record| (record.at_ms, [record.needed_bytes, record.total_bytes]));
+    let all = past.chain([(
+        status.now_ms,
+        [status.capacity.needed_bytes, status.capacity.total_bytes],
+    )]);
+    let series = |name, at: usize, share: f64| {
+        let points = all
+            .clone()
+            .map(|(at_ms, sizes)| (at_ms, sizes[at] as f64 * share / (1u64 << shift) as f64));
+        (name, points.collect())
+    };
+
+    let plot = Plot {
+        key: "history",
+        unit: unit.into(),
+        shape: Shape::Line,
+        span_ms: (
+            records.first().map_or(status.now_ms, |first| first.at_ms),
+            status.now_ms,
+        ),
+        series: vec![
+            series(word("needed"), 0, 1.0),
+            series(word("0.70 alarm"), 1, 0.7),
+            series(word("usable"), 1, 1.0),
+        ],
+    };
+    plot.html()
+}
+
+/// Renders the usage of pools, zones and disks. Internal and unstable.
+pub fn capacity_page(head: Head<'_>, usage: &Usage, history: &[UsageRecord]) -> String {
+    let accounts = match usage.accounts.is_empty() {
+        true => paragraph(word("The leader has not counted them yet.")),
+        false => table(&tables::accounts(&usage.accounts), None),
+    };
+
+    let cards = pools(&usage.parts)
+        + &section(
+            "history",
+            word("Up to 13 months of history"),
+            &(history_chart(history, head) + &advice(&usage.parts)),
+        )
+        + &section("accounts", word("Where the bytes are"), &accounts)
+        + &zones_and_disks(&usage.parts);
+    render(&Page {
+        title: word("Capacity"),
+        head,
+        cards,
+    })
+}
+
+fn inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<Input<'a>> {
+    let first = head.status.nodes.first();
+    let node = first.map_or("data-1", |node| node.name.as_str());
+    let zone = first.map_or("hall-a", |node| node.zone.as_str());
+    let pool = head
+        .status
+        .pools
+        .last()
+        .map_or("3x", |pool| pool.name.as_str());
+
+    let all = [
+        ("add", word("Add nodes"), format!("2x16T@{zone}")),
+        ("add-disks", word("Add disks"), format!("2x8T@{node}")),
+        ("remove", word("Drain nodes or disks"), node.into()),
+        (
+            "lose",
+            word("Lose nodes or disks"),
+            format!("{node}/disk-1"),
+        ),
+        ("lose-zone", word("Lose zones"), zone.into()),
+        ("move", word("Move buckets"), format!("blocks@{pool}")),
+        ("grow", word("New content per day"), format!("50G@{pool}")),
+        (
+            "until",
+            word("Stay below 0.70 until"),
+            words::day(head.status.now_ms + 365 * 86_400_000),
+        ),
+        ("node-size", word("Size of new nodes"), "16T".into()),
+    ];
+    let value_of = |option| {
+        fields
+            .iter()
+            .find(|(name, _)| name == option)
+            .map_or("", |(_, value)| value)
+    };
+    all.map(|(option, label, example)| Input {
+        option,
+        label,
+        example,
+        value: value_of(option),
+    })
+    .into()
+}
+
+/// Renders the form for a plan, with its outcome, its error, or else the cluster as it is. Internal and unstable.
+pub fn plan_page(
+    head: Head<'_>,
+    usage: &Usage,
+    fields: &[(String, String)],
+    outcome: &Result<Option<PlanOutcome>, String>,
+) -> String {
+    let form = PlanForm {
+        inputs: inputs(head, fields),
+        error: outcome.as_ref().err(),
+    };
+    let mut cards = section("scenario", word("What if"), &render(&form));
+
+    let present = words::ratio(head.status.capacity.ratio_ppm);
+    match outcome {
+        Err(_) => {}
+        Ok(None) => {
+            cards += &(section(
+                "outcome",
+                &tr!("Completeness ratio: {}", present),
+                &advice(&usage.parts),
+            ) + &pools(&usage.parts))
+        }
+        Ok(Some(PlanOutcome {
+            whole,
+            parts,
+            transfers,
+        })) => {
+            let harms = transfers
+                .iter()
+                .flat_map(tables::harms)
+                .map(|harm| format!("<div class=\"danger\">{}</div>", paragraph(&harm)));
+            let effects = transfers
+                .iter()
+                .flat_map(tables::effects)
+                .map(|effect| paragraph(&effect));
+            let title = tr!(
+                "Completeness ratio: {} now; with these changes: {}",
+                present,
+                words::ratio(whole.capacity.ratio_ppm)
+            );
+
+            cards += &section(
+                "outcome",
+                &title,
+                &(String::from_iter(harms.chain(effects)) + &advice(parts)),
+            );
+            cards += &(pools(parts) + &zones_and_disks(parts));
+        }
+    }
+    render(&Page {
+        title: word("Planning"),
+        head,
+        cards,
+    })
+}

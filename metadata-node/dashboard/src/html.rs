@@ -1,0 +1,49 @@
+//! The parts from which pages are composed. All text is escaped.
+
+use askama::Template;
+use wmall_insight::tables::Table;
+
+use crate::render;
+
+#[derive(Template)]
+#[template(path = "table.html")]
+struct Grid<'a> {
+    table: &'a Table,
+    link: Option<&'a str>,
+}
+
+/// Renders a table, or nothing if it has no rows. With `link`, each first cell leads to that path plus its text.
+pub(crate) fn table(table: &Table, link: Option<&str>) -> String {
+    render(&Grid { table, link })
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = "{% for part in text.split('`') %}{% if loop.index % 2 == 0 %}<code>{{ part }}</code>{% else %}{{ part }}{% endif %}{% endfor %}"
+)]
+struct Prose<'a> {
+    text: &'a str,
+}
+
+/// Renders a text in which backticks mark code.
+pub(crate) fn prose(text: &str) -> String {
+    render(&Prose { text })
+}
+
+pub(crate) fn paragraph(text: &str) -> String {
+    format!("<p>{}</p>", prose(text))
+}
+
+#[derive(Template)]
+#[template(path = "section.html")]
+struct Section<'a> {
+    id: &'a str,
+    title: &'a str,
+    html: &'a str,
+}
+
+/// Renders a card. An empty one is hidden, and stays in the page for live updates.
+pub(crate) fn section(id: &str, title: &str, html: &str) -> String {
+    render(&Section { id, title, html })
+}

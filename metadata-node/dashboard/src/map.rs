@@ -1,0 +1,100 @@
+//! The map of zones, nodes and disks. Each disk is a bar that is as high as the disk is full.
+
+use std::collections::BTreeMap;
+
+use askama::Template;
+use wmall_insight::usage::DiskUsage;
+use wmall_proto::capacity::CapacityLevel;
+use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
+
+use crate::node::{NodeRow, disk_state, node_row};
+use crate::{render, word};
+
+/// With more nodes or zones than this, their names appear only as tooltips.
+const MAX_LABELS: usize = 14;
+/// The width of a bar in pixels, unless the map is dense.
+const BAR_WIDTH: usize = 14;
+/// The pixels that all bars of a dense map share.
+const DENSE_WIDTH: usize = 2400;
+
+struct Bar {
+    class: &'static str,
+    percent: u64,
+    title: String,
+}
+
+struct Tile {
+    node: NodeRow,
+    bars: Vec<Bar>,
+    fullest_percent: u64,
+}
+
+#[derive(Template)]
+#[template(path = "map.html")]
+struct Map<'a> {
+    zones: BTreeMap<&'a str, Vec<Tile>>,
+    is_dense: bool,
+    names_zones: bool,
+    bar_width: usize,
+}
+
+fn bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> Bar {
+    let percent = (ratio_ppm / 10_000).min(100);
+    let class = match CapacityLevel::of(ratio_ppm) {
+        _ if node.state != NodeState::Up || disk.failed || disk.quarantined => "gone",
+        _ if disk.draining => "drained",
+        CapacityLevel::Safe => "stable",
+        CapacityLevel::Warning => "warning",
+        _ => "danger",
+    };
+    let state = if node.state == NodeState::Up {
+        disk_state(disk)
+    } else {
+        word(node.state.as_str())
+    };
+
+    Bar {
+        class,
+        percent,
+        title: format!(
+            "{}/{} ({}): {percent}%, {state}",
+            node.name, disk.name, node.zone
+        ),
+    }
+}
+
+pub(crate) fn map(status: &ClusterStatus, usage: &[DiskUsage]) -> String {
+    let ratios = BTreeMap::from_iter(
+        usage
+            .iter()
+            .map(|disk| ((&disk.node, &disk.name), disk.fill.ratio_ppm)),
+    );
+    let mut zones = BTreeMap::<&str, Vec<Tile>>::new();
+    for node in &status.nodes {
+        let bars = Vec::from_iter(node.disks.iter().map(|disk| {
+            let of_pieces = (disk.used_bytes as f64 * 1e6 / disk.capacity_bytes as f64) as u64;
+            bar(
+                node,
+                disk,
+                ratios
+                    .get(&(&node.name, &disk.name))
+                    .copied()
+                    .unwrap_or(of_pieces),
+            )
+        }));
+        let fullest_percent = bars.iter().map(|bar| bar.percent).max().unwrap_or(0);
+        zones.entry(node.zone.as_str()).or_default().push(Tile {
+            node: node_row(node),
+            bars,
+            fullest_percent,
+        });
+    }
+
+    let disks: usize = status.nodes.iter().map(|node| node.disks.len()).sum();
+    render(&Map {
+        is_dense: status.nodes.len() > MAX_LABELS,
+        names_zones: zones.len() <= MAX_LABELS,
+        bar_width: (DENSE_WIDTH / disks.max(1)).clamp(2, BAR_WIDTH),
+        zones,
+    })
+}

@@ -1,0 +1,151 @@
+//! The processes beside the data nodes: metadata nodes, gateways, mirrors and validators.
+
+use askama::Template;
+use wmall_insight::progress::MirrorLag;
+use wmall_insight::survey::Survey;
+use wmall_insight::tables::Table;
+use wmall_proto::health::{GatewayTraffic, MEMBER_SILENT_MS};
+use wmall_proto::status::MemberStatus;
+
+use crate::chain::ChainSection;
+use crate::findings::{DANGER, FINE, Mark, WARNING};
+use crate::{render, tr, word, words};
+
+struct Service {
+    /// The id of the section that has the details.
+    section: &'static str,
+    name: String,
+    mark: Mark,
+    state: String,
+}
+
+#[derive(Template)]
+#[template(path = "services.html")]
+struct Services {
+    all: Vec<Service>,
+    archive_lag: Option<String>,
+}
+
+/// Counts the processes of a role that are well. Returns `None` if the cluster has none.
+fn service(
+    section: &'static str,
+    name: String,
+    are_well: impl Iterator<Item = bool>,
+) -> Option<Service> {
+    let all = Vec::from_iter(are_well);
+    let well = all.iter().filter(|is_well| **is_well).count();
+    let mark = match well {
+        0 => DANGER,
+        _ if well < all.len() => WARNING,
+        _ => FINE,
+    };
+    (!all.is_empty()).then(|| Service {
+        section,
+        name,
+        mark,
+        state: format!("{well}/{}", all.len()),
+    })
+}
+
+pub(crate) fn summary(
+    survey: &Survey,
+    gateways: &[GatewayTraffic],
+    chain: Option<&ChainSection>,
+) -> String {
+    let status = &survey.status;
+    let validators = chain.iter().flat_map(|chain| &chain.rows);
+    let all = [
+        service(
+            "nodes",
+            tr!("Data nodes"),
+            status
+                .nodes
+                .iter()
+                .map(|node| node.state == wmall_proto::status::NodeState::Up),
+        ),
+        service(
+            "members",
+            tr!("Metadata nodes"),
+            status
+                .members
+                .iter()
+                .map(|member| member.silent_ms <= MEMBER_SILENT_MS),
+        ),
+        service(
+            "gateways",
+            tr!("Gateways"),
+            gateways.iter().map(|gateway| !gateway.is_down),
+        ),
+        service(
+            "mirrors",
+            tr!("Mirrors"),
+            MirrorLag::all(survey)
+                .iter()
+                .map(|mirror| mirror.lag_ms <= mirror.max_lag_ms),
+        ),
+        service(
+            "validators",
+            tr!("Validators"),
+            validators.map(|row| row.class == FINE.0),
+        ),
+    ];
+
+    render(&Services {
+        all: all.into_iter().flatten().collect(),
+        archive_lag: chain.filter(|chain| chain.height > 0).map(|chain| {
+            tr!(
+                "{} blocks",
+                chain.final_height.saturating_sub(chain.persisted_height)
+            )
+        }),
+    })
+}
+
+pub(crate) fn members(all: &[MemberStatus]) -> Table {
+    let row = |member: &MemberStatus| {
+        let backup = match &member.backup {
+            None => tr!("none configured"),
+            Some(backup) => match backup.failed.as_ref().or(backup.damaged.as_ref()) {
+                Some(why) => tr!("failed: {}", why),
+                None => tr!("{} ago", words::span(backup.age_ms)),
+            },
+        };
+        let (role, heard) = match member.leader {
+            true => (tr!("leader"), "-".into()),
+            false => (
+                tr!("follower"),
+                tr!("{} ago", words::span(member.silent_ms)),
+            ),
+        };
+        let release = member
+            .release
+            .as_ref()
+            .map_or(tr!("unknown"), ToString::to_string);
+        vec![
+            member.name.clone(),
+            role,
+            heard,
+            release,
+            backup,
+            member.address.clone(),
+        ]
+    };
+    Table::new(
+        word("node|role|last seen|release|newest backup|address"),
+        all.iter().map(row),
+    )
+}
+
+pub(crate) fn gateways(all: &[GatewayTraffic]) -> Table {
+    let row = |gateway: &GatewayTraffic| {
+        let [name, state, figures @ ..] = gateway.cells(words::bytes);
+        [name, word(&state).into()]
+            .into_iter()
+            .chain(figures)
+            .collect()
+    };
+    Table::new(
+        word(&GatewayTraffic::COLUMNS.join("|")),
+        all.iter().map(row),
+    )
+}

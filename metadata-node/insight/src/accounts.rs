@@ -1,0 +1,135 @@
+//! Accounts for every byte that the responding disks use.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use wmall_placement::PoolNeed;
+use wmall_proto::PoolId;
+use wmall_proto::insight::{KeptChunks, KeptFor};
+
+/// What some bytes on the disks are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ByteKind {
+    /// One copy of the chunks of current objects and pinned files.
+    Live,
+    /// The further copies and the parity of those chunks.
+    Redundancy,
+    /// Noncurrent versions. This and the following kinds include their redundancy.
+    OldVersions,
+    /// Removed objects in their undelete period.
+    Removed,
+    /// The committed parts of unfinished uploads.
+    Staged,
+    /// Chunks without a reference, in their grace period.
+    AwaitingDeletion,
+    /// Pieces that the metadata does not list: of uploads in flight, of deleted chunks, and of slots that have moved.
+    Unlisted,
+    /// Deleted pieces in segment files.
+    AwaitingCompaction,
+    /// Pieces of the kinds above that no responding disk has. The number of bytes is negative.
+    Missing,
+}
+
+impl ByteKind {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Live => "live",
+            Self::Redundancy => "redundancy",
+            Self::OldVersions => "old_versions",
+            Self::Removed => "removed",
+            Self::Staged => "staged",
+            Self::AwaitingDeletion => "awaiting_deletion",
+            Self::Unlisted => "unlisted",
+            Self::AwaitingCompaction => "awaiting_compaction",
+            Self::Missing => "missing",
+        }
+    }
+}
+
+/// The disk space of one kind of data.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ByteAccount {
+    /// What the bytes are.
+    pub kind: ByteKind,
+    /// Disk space in bytes.
+    pub bytes: i64,
+    /// When the last of these bytes are deleted, in milliseconds since the Unix epoch. Null if no timer decides that.
+    pub deleted_by_ms: Option<u64>,
+}
+
+/// The inputs of the accounts.
+pub struct Holdings<'a> {
+    pub pools: &'a [(PoolId, PoolNeed)],
+    pub kept: &'a KeptChunks,
+    /// The bytes of pieces, and of dead records, that the responding disks report.
+    pub piece_bytes: u64,
+    pub dead_bytes: u64,
+    pub condemned_grace_ms: u64,
+    /// When the upload fence will have passed all present uploads. `None` while deletion is suspended.
+    pub fenced_by_ms: Option<u64>,
+}
+
+impl Holdings<'_> {
+    fn kept_for(&self, kind: ByteKind, reason: KeptFor) -> ByteAccount {
+        let mut account = ByteAccount {
+            kind,
+            bytes: 0,
+            deleted_by_ms: None,
+        };
+        for (id, pool) in self.pools {
+            if let Some(kept) = self.kept.get(&(*id, reason)) {
+                account.bytes += pool.scheme.stored_bytes(kept.bytes) as i64;
+                account.deleted_by_ms = account
+                    .deleted_by_ms
+                    .max(Some(kept.until_ms.saturating_add(self.condemned_grace_ms)));
+            }
+        }
+
+        account
+            .deleted_by_ms
+            .take_if(|_| reason == KeptFor::OldVersion || self.fenced_by_ms.is_none());
+        account
+    }
+
+    pub fn accounts(&self) -> Vec<ByteAccount> {
+        let plain = |kind, bytes| ByteAccount {
+            kind,
+            bytes,
+            deleted_by_ms: None,
+        };
+
+        let mut live = 0;
+        let mut redundancy = 0;
+        for (id, pool) in self.pools {
+            let kept = self.kept.iter().filter(|((of, _), _)| of == id);
+            let bytes = pool
+                .bytes
+                .saturating_sub(kept.map(|(_, kept)| kept.bytes).sum());
+            live += bytes as i64;
+            redundancy += (pool.scheme.stored_bytes(bytes) - bytes) as i64;
+        }
+
+        let mut all = vec![
+            plain(ByteKind::Live, live),
+            plain(ByteKind::Redundancy, redundancy),
+            self.kept_for(ByteKind::OldVersions, KeptFor::OldVersion),
+            self.kept_for(ByteKind::Removed, KeptFor::Undelete),
+            self.kept_for(ByteKind::Staged, KeptFor::Upload),
+            self.kept_for(ByteKind::AwaitingDeletion, KeptFor::Deletion),
+        ];
+
+        let [pieces, dead] = [self.piece_bytes, self.dead_bytes]
+            .map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+        let surplus = pieces - all.iter().map(|account| account.bytes).sum::<i64>();
+        all.extend([
+            ByteAccount {
+                kind: ByteKind::Unlisted,
+                bytes: surplus.max(0),
+                deleted_by_ms: self.fenced_by_ms.filter(|_| surplus > 0),
+            },
+            plain(ByteKind::AwaitingCompaction, dead),
+            plain(ByteKind::Missing, surplus.min(0)),
+        ]);
+        all
+    }
+}

@@ -1,0 +1,173 @@
+//! Which finding explains which, and the nodes or disks that each concerns.
+
+use wmall_proto::capacity::CapacityLevel;
+use wmall_proto::health::{MEMBER_SILENT_MS, UNREACHABLE_CALLS};
+use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
+
+type Codes = &'static [&'static str];
+
+const HARDWARE: Codes = &[
+    "NODES_DOWN",
+    "DISKS_FAILED",
+    "DISKS_QUARANTINED",
+    "NODES_IN_MAINTENANCE",
+];
+const CHUNKS: Codes = &["CHUNKS_UNAVAILABLE", "CHUNKS_IN_DANGER", "CHUNKS_DEGRADED"];
+const FULL: Codes = &["CAPACITY_FULL", "CAPACITY_DANGER", "CAPACITY_WARNING"];
+const STORE_FAILS: Codes = &[
+    "WRITES_REFUSED",
+    "WRITES_FENCED",
+    "WRITES_WAIT",
+    "METADATA_FULL",
+    "CAPACITY_FULL",
+    "CHUNKS_UNAVAILABLE",
+];
+const VALIDATORS: Codes = &[
+    "CHAIN_FORKED",
+    "VALIDATOR_DIVERGED",
+    "VALIDATOR_OUTDATED",
+    "VALIDATORS_SILENT",
+    "VALIDATOR_REJOINING",
+    "VALIDATOR_LINK_BROKEN",
+];
+
+/// Consequences, and their possible causes. The first cause that applies counts. `CHUNKS_LOST` has none, so that
+/// a loss always pages.
+pub(crate) const CAUSES: &[(Codes, Codes)] = &[
+    (CHUNKS, HARDWARE),
+    (CHUNKS, &["DELETION_HELD", "CHUNKS_LOST"]),
+    (&["CHUNKS_IN_DANGER"], &["CHUNKS_UNAVAILABLE"]),
+    (
+        &["CHUNKS_DEGRADED"],
+        &["CHUNKS_UNAVAILABLE", "CHUNKS_IN_DANGER"],
+    ),
+    (&["REPAIR_STUCK", "MOVE_STALLED"], &["TOO_FEW_NODES"]),
+    (&["WRITES_REFUSED"], &["WRITES_FENCED", "DISKS_READ_ONLY"]),
+    (
+        &[
+            "TOO_FEW_NODES",
+            "REPAIR_HALTED",
+            "REPAIR_STUCK",
+            "WRITES_REFUSED",
+            "CAPACITY_AFTER_LOSS",
+            "SITE_CRITICAL",
+        ],
+        HARDWARE,
+    ),
+    (FULL, HARDWARE),
+    (
+        &["DISKS_READ_ONLY", "CAPACITY_AFTER_LOSS", "REPAIR_STUCK"],
+        FULL,
+    ),
+    (
+        &["ACCESS_HELD", "WRITES_WAIT", "ARCHIVE_GAP", "MIRROR_BEHIND"],
+        &["DELETION_HELD"],
+    ),
+    (&["WRITES_FENCED"], &["CLOCK_SKEW"]),
+    (&["MEMBERS_BEHIND", "SITE_CRITICAL"], &["MEMBERS_SILENT"]),
+    (&["BACKUP_STALE"], &["BACKUP_FAILED"]),
+    (&["BACKUP_FAILED"], &["BACKUP_VOLUME_LOW"]),
+    (&["METADATA_VOLUME_LOW"], &["METADATA_FULL"]),
+    (&["SCRUB_OVERDUE"], &["DISK_SLOW"]),
+    (
+        &["GATEWAY_FAILING", "ARCHIVE_FAILS", "MOVE_STALLED"],
+        STORE_FAILS,
+    ),
+    (&["GATEWAY_FAILING"], &["ACCESS_HELD", "CHUNKS_LOST"]),
+    (&["ARCHIVE_WEAK"], CHUNKS),
+    (&["CHAIN_WAITS"], &["ARCHIVE_FAILS", "ARCHIVE_GAP"]),
+    (&["CHAIN_STOPPED", "CHAIN_AT_RISK"], VALIDATORS),
+    (&["CHAIN_STOPPED"], &["CHAIN_WAITS"]),
+    (&["SCHEDULE_LAGS"], &["CHAIN_STOPPED", "CHAIN_WAITS"]),
+];
+
+/// Returns the findings that could explain `code` in this state, the most likely first.
+pub(crate) fn candidates(code: &str, status: &ClusterStatus) -> Vec<&'static str> {
+    if FULL.contains(&code) && is_as_full_with_all_disks(status) {
+        return Vec::new();
+    }
+
+    let rows = CAUSES
+        .iter()
+        .filter(|(consequences, _)| consequences.contains(&code));
+    let causes = rows.flat_map(|(_, causes)| causes.iter().copied());
+    causes
+        .filter(|cause| !HARDWARE.contains(cause) || has_effect(cause, code, status))
+        .collect()
+}
+
+/// Whether a hardware finding takes away something that `code` is about. A dead node whose data has been rebuilt
+/// still lacks as capacity, but explains no missing piece.
+fn has_effect(cause: &str, code: &str, status: &ClusterStatus) -> bool {
+    let needs_pieces = CHUNKS.contains(&code) || code == "WRITES_REFUSED";
+    let is_away =
+        |node: &NodeStatus| cause != "NODES_IN_MAINTENANCE" || node.state != NodeState::Up;
+
+    disks(status).any(|(node, disk)| {
+        concerns(cause, node, disk)
+            && is_away(node)
+            && (!needs_pieces || disk.slots > 0 || status.repair.moving > 0)
+    })
+}
+
+fn is_as_full_with_all_disks(status: &ClusterStatus) -> bool {
+    let capacity = &status.capacity;
+    let is_missing = |(node, disk): &(&NodeStatus, &DiskStatus)| {
+        !disk.draining && (node.state == NodeState::Down || disk.failed || disk.quarantined)
+    };
+    let missing: f64 = disks(status)
+        .filter(is_missing)
+        .map(|(_, disk)| disk.capacity_bytes as f64)
+        .sum();
+    let share = capacity.raw_bytes as f64 / (capacity.raw_bytes as f64 + missing).max(1.0);
+
+    capacity.lacks_nodes()
+        || CapacityLevel::of((capacity.ratio_ppm as f64 * share) as u64) >= capacity.level
+}
+
+pub(crate) fn disks(status: &ClusterStatus) -> impl Iterator<Item = (&NodeStatus, &DiskStatus)> {
+    status
+        .nodes
+        .iter()
+        .flat_map(|node| node.disks.iter().map(move |disk| (node, disk)))
+}
+
+fn concerns(code: &str, node: &NodeStatus, disk: &DiskStatus) -> bool {
+    let is_up = node.state == NodeState::Up;
+    match code {
+        "NODES_DOWN" => !is_up && node.maintenance_until_ms.is_none(),
+        "NODES_IN_MAINTENANCE" => node.maintenance_until_ms.is_some(),
+        "NODE_UNREACHABLE" => is_up && node.failed_calls >= UNREACHABLE_CALLS,
+        "DISKS_FAILED" => is_up && disk.failed,
+        "DISKS_QUARANTINED" => disk.quarantined,
+        "DISKS_READ_ONLY" => is_up && node.silent_ms.is_some() && !disk.writable && !disk.failed,
+        "LAYOUT_WAITING" => node.waiting_zone.is_some() || disk.waiting_weight.is_some(),
+        _ => {
+            (CHUNKS.contains(&code) || code == "CHUNKS_LOST")
+                && disk.dirty_groups + disk.tickets > 0
+        }
+    }
+}
+
+/// Returns the nodes, or the disks as `NODE/DISK`, that a finding of the store concerns.
+pub(crate) fn subjects(code: &str, status: &ClusterStatus) -> Vec<String> {
+    let concerned = disks(status).filter(|(node, disk)| concerns(code, node, disk));
+    let mut names: Vec<String> = match code {
+        "MEMBERS_SILENT" => {
+            let silent = status
+                .members
+                .iter()
+                .filter(|member| member.silent_ms > MEMBER_SILENT_MS);
+            silent.map(|member| member.name.clone()).collect()
+        }
+        "NODES_DOWN" | "NODES_IN_MAINTENANCE" | "NODE_UNREACHABLE" | "LAYOUT_WAITING" => {
+            concerned.map(|(node, _)| node.name.to_string()).collect()
+        }
+        _ => concerned
+            .map(|(node, disk)| format!("{}/{}", node.name, disk.name))
+            .collect(),
+    };
+
+    names.dedup();
+    names
+}

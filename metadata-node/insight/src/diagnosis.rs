@@ -1,0 +1,115 @@
+//! Arranges findings as trees: a cause, its remedies, and its consequences.
+
+use std::cmp::Reverse;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_proto::health::{Finding, Severity};
+
+use crate::causes;
+pub use crate::remedies::Remedy;
+use crate::remedies::remedies;
+use crate::survey::Survey;
+
+/// A failed health check, and its place among the others.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Diagnosed {
+    #[serde(flatten)]
+    pub finding: Finding,
+    /// Code of the finding that explains this one. Null for a root cause.
+    pub cause: Option<&'static str>,
+    /// The nodes, disks or gateways concerned, if the check knows them.
+    pub subjects: Vec<String>,
+    /// What to do in the present state. Only a root cause has remedies.
+    pub remedies: Vec<Remedy>,
+    #[serde(skip)]
+    pub depth: usize,
+}
+
+/// A root cause, followed by its consequences in depth-first order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tree {
+    pub root: Diagnosed,
+    pub consequences: Vec<Diagnosed>,
+}
+
+impl Tree {
+    pub fn all(&self) -> impl Iterator<Item = &Diagnosed> {
+        [&self.root].into_iter().chain(&self.consequences)
+    }
+
+    /// Returns the worst severity in the tree, or `None` if its finding is muted.
+    pub fn impact(&self) -> Option<Severity> {
+        self.all()
+            .filter(|one| !one.finding.muted)
+            .map(|one| one.finding.severity)
+            .max()
+    }
+}
+
+fn subjects(code: &str, survey: &Survey) -> Vec<String> {
+    let down = survey.gateways.iter().filter(|gateway| gateway.is_down());
+    match code {
+        "GATEWAYS_DOWN" => down.map(|gateway| gateway.name.to_string()).collect(),
+        _ => causes::subjects(code, &survey.status),
+    }
+}
+
+fn descendants(all: &[Diagnosed], code: &str, depth: usize) -> Vec<Diagnosed> {
+    let mut found = Vec::new();
+    for child in all.iter().filter(|one| one.cause == Some(code)) {
+        found.push(Diagnosed {
+            depth,
+            ..child.clone()
+        });
+        found.extend(descendants(all, child.finding.code, depth + 1));
+    }
+    found
+}
+
+/// Returns the trees, the most harmful first. A muted finding stands alone, so that it hides no other.
+pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
+    let is_active = |code: &&str| {
+        findings
+            .iter()
+            .any(|other| other.code == *code && !other.muted)
+    };
+    let all = Vec::from_iter(findings.iter().map(|finding| {
+        let cause = causes::candidates(finding.code, &survey.status)
+            .into_iter()
+            .find(is_active);
+        Diagnosed {
+            finding: finding.clone(),
+            cause: cause.filter(|_| !finding.muted),
+            subjects: subjects(finding.code, survey),
+            remedies: Vec::new(),
+            depth: 0,
+        }
+    }));
+
+    let mut trees = Vec::new();
+    for root in all.iter().filter(|one| one.cause.is_none()) {
+        let consequences = descendants(&all, root.finding.code, 1);
+        let codes = Vec::from_iter(consequences.iter().map(|one| one.finding.code));
+        let remedies = remedies(survey, &root.finding, &root.subjects, &codes);
+        trees.push(Tree {
+            root: Diagnosed {
+                remedies,
+                ..root.clone()
+            },
+            consequences,
+        });
+    }
+
+    // Among equals, a failed component comes before a standing condition.
+    trees.sort_by_key(|tree| {
+        let is_loss = tree.root.finding.code == "CHUNKS_LOST";
+        Reverse((
+            tree.impact(),
+            is_loss,
+            !tree.root.subjects.is_empty(),
+            !tree.consequences.is_empty(),
+        ))
+    });
+    trees
+}

@@ -1,0 +1,130 @@
+//! The disks and pools of a real or a planned cluster, and how fast they grow.
+
+use std::collections::BTreeMap;
+
+use wmall_placement::{DiskSpace, PoolNeed, Trend, median_growth};
+use wmall_proto::capacity::UsageSample;
+use wmall_proto::insight::UsageRecord;
+use wmall_proto::{DiskId, Pool, Scheme};
+
+pub(crate) const DAY_MS: u64 = 86_400_000;
+
+/// Returns the disk space that a scheme needs for each byte of content.
+pub(crate) fn overhead(scheme: Scheme) -> f64 {
+    scheme.width() as f64 / scheme.needed() as f64
+}
+
+#[derive(Debug, Clone)]
+pub struct PoolFacts {
+    pub pool: Pool,
+    /// The size of its chunks without redundancy, and the daily growth of that size.
+    pub bytes: u64,
+    pub growth_per_day: Option<i64>,
+    /// The number of its slots on each disk.
+    pub slots: BTreeMap<DiskId, u64>,
+}
+
+impl PoolFacts {
+    pub fn need(&self) -> PoolNeed {
+        PoolNeed {
+            scheme: self.pool.scheme,
+            bytes: self.bytes,
+        }
+    }
+
+    /// Returns the share of the pool's pieces that a disk holds.
+    pub(crate) fn share(&self, disk: DiskId) -> f64 {
+        let all = self.pool.scheme.width() << self.pool.pg_bits;
+        self.slots
+            .get(&disk)
+            .map_or(0.0, |slots| *slots as f64 / all as f64)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Inventory {
+    pub now_ms: u64,
+    pub disks: BTreeMap<DiskId, DiskSpace>,
+    pub pools: Vec<PoolFacts>,
+    /// The growth of the whole cluster, from which all dates are derived.
+    pub trend: Option<Trend>,
+}
+
+impl Inventory {
+    pub(crate) fn spaces(&self) -> Vec<DiskSpace> {
+        self.disks.values().cloned().collect()
+    }
+
+    /// Returns the pools that have data once the cluster needs `more_bytes` of disk space.
+    pub(crate) fn needs(&self, more_bytes: f64) -> Vec<PoolNeed> {
+        // This bound keeps the sums of an absurd growth from overflowing.
+        const MAX_BYTES: f64 = 1e17;
+        let grown = self
+            .pools
+            .iter()
+            .zip(self.growth_shares())
+            .map(|(facts, share)| PoolNeed {
+                bytes: facts.bytes
+                    + (more_bytes.min(MAX_BYTES) * share / overhead(facts.pool.scheme)) as u64,
+                ..facts.need()
+            });
+        grown.filter(|need| need.bytes > 0).collect()
+    }
+
+    /// Returns each pool's share of the cluster's growth. If no pool is known to grow, the shares follow their sizes.
+    pub(crate) fn growth_shares(&self) -> Vec<f64> {
+        let is_known = self
+            .pools
+            .iter()
+            .any(|facts| facts.growth_per_day > Some(0));
+        let weight = |facts: &PoolFacts| {
+            let bytes = if is_known {
+                facts.growth_per_day.unwrap_or(0).max(0) as f64
+            } else {
+                facts.bytes as f64
+            };
+            bytes * overhead(facts.pool.scheme)
+        };
+
+        let sum: f64 = self.pools.iter().map(weight).sum();
+        self.pools
+            .iter()
+            .map(|facts| weight(facts) / sum.max(1.0))
+            .collect()
+    }
+}
+
+/// The history of usage, with the daily growth that it shows over 30 days.
+#[derive(Debug, Default)]
+pub struct History {
+    pub records: Vec<UsageRecord>,
+    pub pools: BTreeMap<String, i64>,
+    pub buckets: BTreeMap<String, i64>,
+}
+
+impl History {
+    pub fn new(records: Vec<UsageRecord>) -> Self {
+        let growth = |series: fn(&UsageRecord) -> &BTreeMap<String, u64>| {
+            let names = records
+                .last()
+                .into_iter()
+                .flat_map(|last| series(last).keys());
+            BTreeMap::from_iter(names.filter_map(|name| {
+                let sample = |record: &UsageRecord| {
+                    Some(UsageSample {
+                        at_ms: record.at_ms,
+                        needed_bytes: *series(record).get(name)?,
+                    })
+                };
+                let samples = Vec::from_iter(records.iter().filter_map(sample));
+                Some((name.clone(), median_growth(&samples)?))
+            }))
+        };
+
+        Self {
+            pools: growth(|record| &record.pools),
+            buckets: growth(|record| &record.buckets),
+            records,
+        }
+    }
+}

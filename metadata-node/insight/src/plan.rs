@@ -1,0 +1,430 @@
+//! Answers "what if" by running the repair planner on a changed copy of the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use wmall_placement::{
+    Candidate, DiskFact, DiskSpace, DiskState, Snapshot, Space, capacity, live_bytes, settle,
+};
+use wmall_proto::capacity::PlannedCapacity;
+use wmall_proto::chunk::PieceState;
+use wmall_proto::layout::MAX_WEIGHT;
+use wmall_proto::lifecycle::MovePlan;
+use wmall_proto::{DiskId, ErrorCode, NodeName, PoolId, PoolName, RpcError, ZoneName};
+
+use crate::inventory::{Inventory, PoolFacts, overhead};
+use crate::purchase::reserved_bytes;
+use crate::scenario::{Growth, Horizon, Scenario};
+use crate::usage::Parts;
+
+const MAX_NEW_DISKS: u64 = 1_000;
+const MAX_CHANGES: usize = 1_024;
+
+/// The data that a plan would copy or lose.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Transfers {
+    /// Bytes that repairs, drains and rebalancing would write, by pool.
+    pub rebalanced_bytes: BTreeMap<String, u64>,
+    /// Bytes that the buckets' moves would write.
+    pub reencoded_bytes: u64,
+    /// Number of slots that would have to move, but that no disk could take.
+    pub stuck_slots: u64,
+    /// Bytes of content that would have too few pieces left.
+    pub lost_bytes: u64,
+    /// The capacity of each kind of new disk in bytes, and the `weight` that the plan assumes for it.
+    pub weights: BTreeSet<(u64, u32)>,
+}
+
+/// The cluster once a plan is carried out, and its freed space is compacted.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PlanOutcome {
+    #[serde(flatten)]
+    pub whole: PlannedCapacity,
+    #[serde(flatten)]
+    pub parts: Parts,
+    /// Null if the cluster runs an earlier release.
+    pub transfers: Option<Transfers>,
+}
+
+/// The move of a bucket, as measured in the metadata.
+pub struct MeasuredMove {
+    pub from: PoolId,
+    pub to: PoolName,
+    pub size: MovePlan,
+    pub growth_per_day: i64,
+}
+
+struct Draft {
+    inventory: Inventory,
+    snapshot: Snapshot,
+    transfers: Transfers,
+}
+
+fn out_of_bounds(reason: impl Into<String>) -> RpcError {
+    RpcError::new(ErrorCode::OutOfBounds, reason.into())
+        .hint("correct the plan; `wmall capacity plan --help` has examples")
+}
+
+/// Rejects a scenario that is too large or contradicts itself.
+pub fn check(scenario: &Scenario) -> Result<(), RpcError> {
+    let Scenario {
+        add,
+        add_disks,
+        remove,
+        lose,
+        lose_zones,
+        moves,
+        grow,
+        ..
+    } = scenario;
+    let counts = add
+        .iter()
+        .map(|new| new.count)
+        .chain(add_disks.iter().map(|new| new.count));
+    let new_disks: u64 = counts.map(u64::from).sum();
+    let changes = add.len()
+        + add_disks.len()
+        + remove.len()
+        + lose.len()
+        + lose_zones.len()
+        + moves.len()
+        + grow.len();
+
+    if new_disks > MAX_NEW_DISKS {
+        return Err(out_of_bounds(format!(
+            "the plan adds {new_disks} nodes or disks, but the limit is {MAX_NEW_DISKS}"
+        )));
+    }
+    if changes > MAX_CHANGES {
+        return Err(out_of_bounds(format!(
+            "the plan has {changes} changes, but the limit is {MAX_CHANGES}"
+        )));
+    }
+    if BTreeSet::from_iter(moves.iter().map(|one| &one.bucket)).len() < moves.len() {
+        return Err(out_of_bounds("the plan moves a bucket twice"));
+    }
+    if BTreeSet::from_iter(grow.iter().map(|one| &one.pool)).len() < grow.len() {
+        return Err(out_of_bounds("the plan gives a pool two rates of growth"));
+    }
+    Ok(())
+}
+
+/// Returns the bytes in each disk's slots.
+fn loads(snapshot: &Snapshot) -> BTreeMap<DiskId, u64> {
+    let mut all = BTreeMap::new();
+    for group in &snapshot.groups {
+        for slot in &group.slots {
+            *all.entry(slot.disk).or_default() += group.slot_bytes;
+        }
+    }
+    all
+}
+
+impl Draft {
+    fn disks_where(
+        &self,
+        what: String,
+        matches: impl Fn(&DiskSpace) -> bool,
+    ) -> Result<Vec<DiskId>, RpcError> {
+        let found = Vec::from_iter(
+            self.inventory
+                .disks
+                .iter()
+                .filter(|(_, disk)| matches(disk))
+                .map(|(id, _)| *id),
+        );
+        match found.is_empty() {
+            true => {
+                Err(RpcError::not_found(what)
+                    .hint("`wmall capacity` lists the zones, nodes and disks"))
+            }
+            false => Ok(found),
+        }
+    }
+
+    fn disks_at(&self, place: &str) -> Result<Vec<DiskId>, RpcError> {
+        self.disks_where(
+            format!("data node or disk named {place:?}"),
+            |disk| match place.split_once('/') {
+                Some(named) => named == (disk.node.as_str(), disk.disk.as_str()),
+                None => place == disk.node.as_str(),
+            },
+        )
+    }
+
+    fn pool(&mut self, name: Option<&PoolName>) -> Result<&mut PoolFacts, RpcError> {
+        let pools = self.inventory.pools.iter_mut().rev();
+        let found = pools
+            .filter(|facts| name.is_none_or(|name| facts.pool.name == *name))
+            .max_by_key(|facts| facts.bytes);
+        let what = name.map_or("pool".into(), |name| format!("pool named {name}"));
+        found.ok_or_else(|| RpcError::not_found(what).hint("`wmall pool ls` lists the pools"))
+    }
+
+    fn take_away(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
+        for place in &scenario.remove {
+            for id in self.disks_at(place)? {
+                self.snapshot.disks.entry(id).and_modify(|fact| {
+                    fact.draining = true;
+                    fact.drain_paused = false;
+                });
+            }
+        }
+
+        let mut lost = BTreeSet::new();
+        for place in &scenario.lose {
+            lost.extend(self.disks_at(place)?);
+        }
+        for zone in &scenario.lose_zones {
+            lost.extend(self.disks_where(format!("zone named {zone}"), |disk| disk.zone == *zone)?);
+        }
+        for id in &lost {
+            self.snapshot
+                .disks
+                .entry(*id)
+                .and_modify(|fact| fact.state = DiskState::Down);
+        }
+
+        for group in &mut self.snapshot.groups {
+            for slot in &mut group.slots {
+                let holders = if slot.arriving {
+                    &slot.sources[..]
+                } else {
+                    std::slice::from_ref(&slot.disk)
+                };
+                if holders.iter().all(|disk| lost.contains(disk)) {
+                    slot.piece = PieceState::Missing;
+                }
+            }
+            if !lost.is_empty()
+                && group
+                    .slots
+                    .iter()
+                    .filter(|slot| slot.piece == PieceState::Live)
+                    .count()
+                    < group.needed
+            {
+                self.transfers.lost_bytes += group.slot_bytes * group.needed as u64;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds empty disks, whose weights are in the same proportion to their sizes as those of the present disks.
+    fn add(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
+        let mut new: Vec<(NodeName, ZoneName, u64)> = Vec::new();
+        for nodes in &scenario.add {
+            for _ in 0..nodes.count {
+                let name = NodeName::new(format!("planned-{}", new.len() + 1))
+                    .map_err(RpcError::internal)?;
+                new.push((name, nodes.place.clone(), nodes.bytes));
+            }
+        }
+        for disks in &scenario.add_disks {
+            let zone = &self.inventory.disks[&self.disks_at(disks.place.as_str())?[0]].zone;
+            new.extend((0..disks.count).map(|_| (disks.place.clone(), zone.clone(), disks.bytes)));
+        }
+
+        let present = self.inventory.spaces();
+        let all_bytes: f64 = present.iter().map(|disk| disk.max_bytes as f64).sum();
+        let all_weight: f64 = self
+            .snapshot
+            .disks
+            .values()
+            .map(|fact| f64::from(fact.candidate.weight))
+            .sum();
+        let last_id = self.inventory.disks.keys().next_back().map_or(0, |id| id.0);
+
+        for (number, (node, zone, max_bytes)) in (1..).zip(new) {
+            let id = DiskId(last_id + number);
+            let weight =
+                ((max_bytes as f64 * all_weight / all_bytes).round() as u32).clamp(1, MAX_WEIGHT);
+            let candidate = Candidate {
+                disk: id,
+                node: node.clone(),
+                zone: zone.clone(),
+                weight,
+            };
+            let space = DiskSpace {
+                disk: format!("new-{number}"),
+                node,
+                zone,
+                max_bytes,
+                reserved_bytes: reserved_bytes(&present, max_bytes),
+                used_bytes: 0,
+                dead_bytes: 0,
+                counts: true,
+            };
+
+            self.transfers.weights.insert((max_bytes, weight));
+            self.snapshot
+                .disks
+                .insert(id, DiskFact::empty(candidate, space.room()));
+            self.inventory.disks.insert(id, space);
+        }
+
+        self.snapshot.zones =
+            BTreeSet::from_iter(self.inventory.disks.values().map(|disk| &disk.zone)).len();
+        Ok(())
+    }
+
+    /// Moves a bucket's content, and its growth, to another pool.
+    fn move_bucket(&mut self, one: &MeasuredMove) -> Result<(), RpcError> {
+        let to = self.pool(Some(&one.to))?;
+        to.bytes += (one.size.needed_bytes as f64 / overhead(to.pool.scheme)) as u64;
+        let to = to.pool.id;
+        self.transfers.reencoded_bytes += one.size.needed_bytes;
+
+        // Lifecycle rules may have moved some of the objects out of the bucket's own pool.
+        let mut released = one.size.released_bytes as f64;
+        let mut sources = Vec::from_iter(
+            self.inventory
+                .pools
+                .iter_mut()
+                .filter(|facts| facts.pool.id != to),
+        );
+        sources.sort_by_key(|facts| facts.pool.id != one.from);
+        for facts in sources {
+            let bytes = facts
+                .bytes
+                .min((released / overhead(facts.pool.scheme)) as u64);
+            facts.bytes -= bytes;
+            released -= bytes as f64 * overhead(facts.pool.scheme);
+        }
+
+        for facts in &mut self.inventory.pools {
+            let change = one.growth_per_day
+                * (i64::from(facts.pool.id == to) - i64::from(facts.pool.id == one.from));
+            if let Some(trend) = &mut self.inventory.trend
+                && change != 0
+            {
+                trend.raise(change as f64 * overhead(facts.pool.scheme));
+                *facts.growth_per_day.get_or_insert(0) += change;
+            }
+
+            let slot_bytes = facts
+                .bytes
+                .div_ceil((facts.pool.scheme.needed() as u64) << facts.pool.pg_bits);
+            for group in self
+                .snapshot
+                .groups
+                .iter_mut()
+                .filter(|group| group.key.0 == facts.pool.id)
+            {
+                group.slot_bytes = slot_bytes;
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the growth of some pools. The others keep their net growth.
+    fn grow(&mut self, rates: &[Growth]) -> Result<(), RpcError> {
+        if rates.is_empty() {
+            return Ok(());
+        }
+        for rate in rates {
+            self.pool(rate.pool.as_ref())?.growth_per_day =
+                Some(i64::try_from(rate.per_day).unwrap_or(i64::MAX));
+        }
+
+        let trend = self.inventory.trend.insert(Default::default());
+        for facts in &self.inventory.pools {
+            trend.raise(
+                facts.growth_per_day.unwrap_or(0).max(0) as f64 * overhead(facts.pool.scheme),
+            );
+        }
+        Ok(())
+    }
+
+    /// Lets the planner make all its moves. `before` has the disks' loads in the real cluster.
+    fn rebalance(&mut self, before: &BTreeMap<DiskId, u64>) {
+        let mut settled = self.snapshot.clone();
+        self.transfers.stuck_slots = settle(&mut settled);
+
+        for facts in &mut self.inventory.pools {
+            let groups = self.snapshot.groups.iter().zip(&settled.groups);
+            let moved = self
+                .transfers
+                .rebalanced_bytes
+                .entry(facts.pool.name.to_string())
+                .or_default();
+            facts.slots.clear();
+            for (old, new) in groups.filter(|(old, _)| old.key.0 == facts.pool.id) {
+                for (from, to) in old.slots.iter().zip(&new.slots) {
+                    *facts.slots.entry(to.disk).or_default() += 1;
+                    *moved += if from.disk == to.disk {
+                        0
+                    } else {
+                        old.slot_bytes
+                    };
+                }
+            }
+        }
+
+        let after = loads(&settled);
+        for (id, disk) in &mut self.inventory.disks {
+            let [old, new] = [before, &after].map(|loads| loads.get(id).copied().unwrap_or(0));
+            let is_usable = settled
+                .disks
+                .get(id)
+                .is_some_and(|fact| fact.state != DiskState::Down && !fact.draining);
+            disk.counts = is_usable && (disk.counts || after.contains_key(id));
+            disk.used_bytes = if disk.counts {
+                disk.used_bytes.saturating_add(new).saturating_sub(old)
+            } else {
+                0
+            };
+        }
+    }
+}
+
+/// Computes the outcome of a scenario that has passed [`check`].
+pub fn plan(
+    inventory: Inventory,
+    snapshot: Snapshot,
+    scenario: &Scenario,
+    moves: &[MeasuredMove],
+) -> Result<PlanOutcome, RpcError> {
+    let now_ms = inventory.now_ms;
+    let until_ms = match scenario.until {
+        Some(Horizon::At(at_ms)) if at_ms < now_ms => {
+            return Err(out_of_bounds("the plan's date is in the past"));
+        }
+        Some(Horizon::At(at_ms)) => Some(at_ms),
+        Some(Horizon::After(ms)) => Some(now_ms.saturating_add(ms)),
+        None => None,
+    };
+
+    let before = loads(&snapshot);
+    let mut draft = Draft {
+        inventory,
+        snapshot,
+        transfers: Transfers::default(),
+    };
+    draft.add(scenario)?;
+    moves.iter().try_for_each(|one| draft.move_bucket(one))?;
+    draft.take_away(scenario)?;
+    draft.grow(&scenario.grow)?;
+    draft.rebalance(&before);
+
+    let inventory = &draft.inventory;
+    let disks = inventory.spaces();
+    let pools = inventory.needs(0.0);
+    let capacity = capacity(&disks, &pools);
+    let space = Space {
+        disks: &disks,
+        pools: &pools,
+        report: &capacity,
+    };
+    let forecast = inventory
+        .trend
+        .as_ref()
+        .and_then(|trend| trend.forecast(live_bytes(&pools), space, now_ms));
+
+    Ok(PlanOutcome {
+        whole: PlannedCapacity { capacity, forecast },
+        parts: Parts::of(inventory, until_ms, scenario.node_bytes),
+        transfers: Some(draft.transfers),
+    })
+}

@@ -1,0 +1,203 @@
+//! When redundancy will be full again, and why a job does not advance.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_proto::job::{JobKind, JobState, JobView};
+use wmall_proto::status::NodeState;
+
+use crate::causes::disks;
+use crate::remedies::would_lack_nodes;
+use crate::survey::Survey;
+use crate::{tr, words};
+
+/// The rate of repair is the mean over this time, in milliseconds.
+const RATE_WINDOW_MS: u64 = 120_000;
+
+/// The way back to full redundancy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(tag = "state", rename_all = "snake_case")]
+#[schemars(rename = "RedundancyRecovery")]
+pub enum Recovery {
+    /// No piece is missing.
+    Complete,
+    /// An unresponsive node may still come back.
+    Waiting {
+        /// Milliseconds until its data is rebuilt elsewhere.
+        starts_in_ms: u64,
+    },
+    /// Pieces are being rebuilt.
+    Repairing {
+        /// Milliseconds until full redundancy at the recent rate. Null until a rate is measured.
+        eta_ms: Option<u64>,
+    },
+    /// The cluster cannot get there without an operator.
+    Blocked,
+}
+
+impl Recovery {
+    pub fn of(Survey { status, work, .. }: &Survey) -> Self {
+        let repair = &status.repair;
+        let is_away = disks(status).any(|(node, disk)| {
+            disk.slots > 0 && (node.state != NodeState::Up || disk.failed || disk.quarantined)
+        });
+        let is_fetching = disks(status).any(|(_, disk)| disk.dirty_groups + disk.tickets > 0);
+        let is_idle = !is_away && !is_fetching && repair.moving + repair.waiting == 0;
+        let cannot_rebuild =
+            status.deletion_held || status.chunks.unavailable > 0 || would_lack_nodes(status);
+
+        if status.chunks.stable == status.chunks.total() {
+            return Self::Complete;
+        }
+        if is_idle
+            || status.chunks.lost > 0
+            || repair.halted.is_some()
+            || is_away && (repair.stuck > 0 || cannot_rebuild)
+        {
+            return Self::Blocked;
+        }
+
+        let awaited = status
+            .nodes
+            .iter()
+            .filter(|node| node.state != NodeState::Up && node.sum(|disk| disk.slots) > 0);
+        let waits = awaited.filter_map(|node| {
+            let silent_ms = node
+                .silent_ms
+                .or((node.state == NodeState::Suspect).then_some(0));
+            let grace = work
+                .repair_delay_ms
+                .zip(silent_ms)
+                .map(|(delay, silent)| delay.saturating_sub(silent));
+            grace.max(
+                node.maintenance_until_ms
+                    .map(|until| until.saturating_sub(status.now_ms)),
+            )
+        });
+        if let Some(starts_in_ms @ 1..) = waits.max() {
+            return Self::Waiting { starts_in_ms };
+        }
+
+        let recent = work
+            .activity
+            .iter()
+            .filter(|one| one.at_ms + RATE_WINDOW_MS >= status.now_ms);
+        let rates = Vec::from_iter(
+            recent
+                .map(|one| one.repaired as f64)
+                .skip_while(|rate| *rate == 0.0),
+        );
+        let mean = rates.iter().sum::<f64>() / rates.len() as f64;
+        Self::Repairing {
+            eta_ms: (!rates.is_empty()).then(|| (work.missing_bytes as f64 * 1e3 / mean) as u64),
+        }
+    }
+
+    pub fn describe(self) -> String {
+        match self {
+            Self::Complete => tr!("Every chunk has full redundancy."),
+            Self::Waiting { starts_in_ms } => tr!(
+                "Rebuilding starts in {}, unless the nodes come back.",
+                words::span(starts_in_ms)
+            ),
+            Self::Repairing { eta_ms: Some(ms) } => {
+                tr!("Full redundancy in about {}.", words::span(ms))
+            }
+            Self::Repairing { eta_ms: None } => {
+                tr!("Repair is pending; its rate is not measured yet.")
+            }
+            Self::Blocked => tr!("Redundancy cannot recover by itself."),
+        }
+    }
+}
+
+/// A job and its progress.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct JobProgress {
+    #[serde(flatten)]
+    pub view: JobView,
+    /// Why a job in the state `running` cannot finish now, if it cannot.
+    pub stalled: Option<String>,
+}
+
+fn obstacle(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<String> {
+    if status.deletion_held {
+        return Some(tr!(
+            "nothing moves after a restore, until `wmall meta allow-deletion`"
+        ));
+    }
+    if view.job.kind == JobKind::Move {
+        let stored = upkeep
+            .moves
+            .iter()
+            .find(|stored| stored.job.number == view.job.number)?;
+        let (_, why) = upkeep
+            .stalled
+            .iter()
+            .find(|(bucket, _)| *bucket == stored.request.bucket)?;
+        return Some(why.clone());
+    }
+    if status.repair.halted.is_some() {
+        return Some(tr!(
+            "repairs are halted, because many disks failed together"
+        ));
+    }
+    if view.stuck > 0 {
+        return Some(tr!("no disk can take {} of its slots", view.stuck));
+    }
+
+    let (awaited, _) = disks(status).find(|(node, disk)| {
+        let is_source =
+            node.state == NodeState::Suspect && disk.slots > 0 && view.job.disks.contains(&disk.id);
+        let is_destination =
+            node.state != NodeState::Up && disk.dirty_groups > 0 && view.leaving > 0;
+        is_source || is_destination
+    })?;
+    Some(tr!("it waits for {}, which does not respond", awaited.name))
+}
+
+impl JobProgress {
+    pub fn of(mut view: JobView, survey: &Survey) -> Self {
+        let stalled = obstacle(&view, survey).filter(|_| view.job.state == JobState::Running);
+        view.eta_ms.take_if(|_| stalled.is_some());
+        Self { view, stalled }
+    }
+
+    /// Returns the unfinished jobs.
+    pub fn all(survey: &Survey) -> Vec<Self> {
+        survey
+            .work
+            .jobs
+            .iter()
+            .map(|view| Self::of(view.clone(), survey))
+            .collect()
+    }
+
+    pub fn state(&self) -> String {
+        match &self.stalled {
+            Some(why) => tr!("stalled: {}", why),
+            None => crate::language::word(self.view.job.state.as_str()).into(),
+        }
+    }
+}
+
+/// A mirror that reports to the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct MirrorLag {
+    /// Its source and destination.
+    pub name: String,
+    /// The age of the oldest change that it may lack, in milliseconds.
+    pub lag_ms: u64,
+    /// The lag beyond which it is behind, in milliseconds.
+    pub max_lag_ms: u64,
+}
+
+impl MirrorLag {
+    pub fn all(Survey { upkeep, .. }: &Survey) -> Vec<Self> {
+        let lags = upkeep.mirrors.iter().map(|mirror| Self {
+            name: mirror.name.clone(),
+            lag_ms: upkeep.lag_ms(mirror),
+            max_lag_ms: mirror.max_lag_ms,
+        });
+        lags.collect()
+    }
+}

@@ -1,0 +1,89 @@
+//! Which nodes to add, and in which zones, to stay below the alarm until a date.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use wmall_placement::{DiskSpace, median_node_bytes, nodes_to_add};
+
+use crate::inventory::{DAY_MS, Inventory};
+use crate::{tr, words};
+
+const DEFAULT_HORIZON_MS: u64 = 90 * DAY_MS;
+
+/// The data nodes that keep the completeness ratio below 0.70.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "NodesToAdd")]
+pub struct Purchase {
+    /// Until when, in milliseconds since the Unix epoch. Null if the growth is unknown, and only today's data counts.
+    pub until_ms: Option<u64>,
+    /// Capacity of each node in bytes.
+    pub node_bytes: u64,
+    /// Number of nodes to add to each zone. Null if 1,000 nodes are not enough.
+    pub zones: Option<BTreeMap<String, u32>>,
+}
+
+/// Estimates the space that a new disk would reserve for compaction, from the disk that is closest in size.
+pub(crate) fn reserved_bytes(disks: &[DiskSpace], bytes: u64) -> u64 {
+    let known = disks.iter().filter(|disk| disk.reserved_bytes > 0);
+    let closest = known.min_by_key(|disk| disk.max_bytes.abs_diff(bytes));
+    closest.map_or(0, |disk| disk.reserved_bytes.min(bytes / 8))
+}
+
+impl Purchase {
+    /// By default, the nodes have the median size and last for 90 days.
+    pub(crate) fn of(
+        inventory: &Inventory,
+        until_ms: Option<u64>,
+        node_bytes: Option<u64>,
+    ) -> Option<Self> {
+        let disks = inventory.spaces();
+        let node_bytes = node_bytes.or(median_node_bytes(&disks))?;
+        let until_ms = until_ms.unwrap_or(inventory.now_ms + DEFAULT_HORIZON_MS);
+        let growth = inventory
+            .trend
+            .as_ref()
+            .map(|trend| trend.peak_growth(until_ms.saturating_sub(inventory.now_ms)));
+
+        let room = node_bytes - reserved_bytes(&disks, node_bytes);
+        let zones =
+            nodes_to_add(&disks, &inventory.needs(growth.unwrap_or(0.0)), room).map(|nodes| {
+                let mut counts = BTreeMap::new();
+                for zone in nodes {
+                    *counts.entry(zone.to_string()).or_default() += 1;
+                }
+                counts
+            });
+
+        Some(Self {
+            until_ms: growth.and(Some(until_ms)),
+            node_bytes,
+            zones,
+        })
+    }
+
+    pub fn describe(&self) -> String {
+        let size = words::bytes(self.node_bytes);
+        let goal = match self.until_ms {
+            Some(until_ms) => tr!("To stay below 0.70 until {}", words::day(until_ms)),
+            None => tr!("To keep today's data below 0.70"),
+        };
+
+        match &self.zones {
+            None => tr!(
+                "{}, even 1,000 more nodes of {} are not enough.",
+                goal,
+                size
+            ),
+            Some(zones) if zones.is_empty() => tr!("{}, no new node is needed.", goal),
+            Some(zones) => {
+                let each = Vec::from_iter(
+                    zones
+                        .iter()
+                        .map(|(zone, count)| tr!("{} in {}", count, zone)),
+                );
+                tr!("{}, add nodes of {}: {}.", goal, size, each.join(", "))
+            }
+        }
+    }
+}

@@ -1,0 +1,287 @@
+//! The steps that remove a root cause in the present state, as commands with the real names.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_proto::health::Finding;
+use wmall_proto::job::JobState;
+use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
+
+use crate::language::translation;
+use crate::survey::Survey;
+use crate::{tr, words};
+
+/// Maximum number of subjects for which a step is repeated.
+const MAX_REPEATS: usize = 3;
+
+/// One step towards removing a cause.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Remedy {
+    /// What the step does, and when to take it.
+    pub purpose: String,
+    /// The command to run, if the step has one.
+    pub command: Option<String>,
+}
+
+fn run(purpose: String, command: impl Into<String>) -> Remedy {
+    Remedy {
+        purpose,
+        command: Some(command.into()),
+    }
+}
+
+fn advise(purpose: String) -> Remedy {
+    Remedy {
+        purpose,
+        command: None,
+    }
+}
+
+fn is_sound(disk: &DiskStatus) -> bool {
+    !disk.failed && !disk.quarantined
+}
+
+/// Returns the drained nodes and disks that could hold data again.
+fn undrains(status: &ClusterStatus) -> Vec<Remedy> {
+    let mut all = Vec::new();
+    for node in status
+        .nodes
+        .iter()
+        .filter(|node| node.state == NodeState::Up)
+    {
+        let drained = Vec::from_iter(
+            node.disks
+                .iter()
+                .filter(|disk| disk.draining && is_sound(disk)),
+        );
+        match drained.len() {
+            0 => {}
+            count if count == node.disks.len() => all.push(("node", node.name.to_string())),
+            _ => all.extend(
+                drained
+                    .iter()
+                    .map(|disk| ("disk", format!("{}/{}", node.name, disk.name))),
+            ),
+        }
+    }
+
+    let undrain = |(kind, name)| {
+        run(
+            tr!("Let the drained {} hold data again", name),
+            format!("wmall {kind} undrain {name}"),
+        )
+    };
+    all.into_iter().take(MAX_REPEATS).map(undrain).collect()
+}
+
+/// Whether repair would find too few nodes if the unresponsive ones stayed away.
+pub(crate) fn would_lack_nodes(status: &ClusterStatus) -> bool {
+    let is_in_service = |node: &&NodeStatus| {
+        node.state == NodeState::Up
+            && node
+                .disks
+                .iter()
+                .any(|disk| is_sound(disk) && !disk.draining)
+    };
+    let nodes = status.nodes.iter().filter(is_in_service).count();
+    status.pools.iter().any(|pool| pool.scheme.width() > nodes)
+}
+
+/// Returns the zones of several nodes of which none responds.
+fn lost_zones(status: &ClusterStatus) -> Vec<String> {
+    let zones = BTreeSet::from_iter(status.nodes.iter().map(|node| &node.zone));
+    let lost = zones.into_iter().filter(|zone| {
+        let mut nodes = status.nodes.iter().filter(|node| node.zone == **zone);
+        nodes.clone().count() > 1 && nodes.all(|node| node.state != NodeState::Up)
+    });
+    lost.map(ToString::to_string).collect()
+}
+
+fn general_advice(finding: &Finding) -> Remedy {
+    let translated = translation(&format!("{} advice", finding.code));
+    advise(translated.unwrap_or(finding.advice).into())
+}
+
+/// Returns the steps that address the cause itself.
+fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> {
+    let each = |step: &dyn Fn(&String) -> Remedy| {
+        Vec::from_iter(subjects.iter().take(MAX_REPEATS).map(step))
+    };
+    let start = |role: &str| {
+        each(&|name| {
+            run(
+                tr!("Start {} on its machine", name),
+                format!("systemctl restart wmall-{role}@{name}"),
+            )
+        })
+    };
+    let status = &survey.status;
+
+    match cause.code {
+        "NODES_DOWN" => {
+            let zones = lost_zones(status);
+            let check = (!zones.is_empty()).then(|| {
+                advise(tr!(
+                    "All of zone {} is down: check its power and network",
+                    words::list(&zones)
+                ))
+            });
+            check.into_iter().chain(start("data-node")).collect()
+        }
+        "MEMBERS_SILENT" => start("metadata-node"),
+        "GATEWAYS_DOWN" => {
+            let revoke = each(&|name| {
+                run(
+                    tr!("Only if {} is gone for good", name),
+                    format!("wmall node revoke {name}"),
+                )
+            });
+            [start("gateway"), revoke].concat()
+        }
+        "NODES_IN_MAINTENANCE" => each(&|name| {
+            run(
+                tr!("When the work on {} is finished", name),
+                format!("wmall node maintenance {name} --end"),
+            )
+        }),
+        "DISKS_FAILED" => each(&|name| {
+            let node = name.split('/').next().unwrap_or(name);
+            run(
+                tr!("Mount or replace {}, then restart its node", name),
+                format!("systemctl restart wmall-data-node@{node}"),
+            )
+        }),
+        "DISKS_QUARANTINED" => each(&|name| {
+            run(
+                tr!("When {} is checked and repaired", name),
+                format!("wmall disk release {name}"),
+            )
+        }),
+        "LAYOUT_WAITING" => {
+            let mut steps = each(&|name| {
+                run(
+                    tr!("If the new settings of {} are right", name),
+                    format!("wmall layout accept {name}"),
+                )
+            });
+            steps.push(run(
+                tr!("Then review the draft, and apply it"),
+                "wmall layout show",
+            ));
+            steps
+        }
+        "JOBS_PAUSED" => {
+            let paused = survey
+                .work
+                .jobs
+                .iter()
+                .map(|view| &view.job)
+                .filter(|job| job.state == JobState::Paused);
+            let resume = paused.map(|job| {
+                run(
+                    tr!("Continue the job on {}", job.what),
+                    format!("wmall job resume {}", job.number),
+                )
+            });
+            resume.take(MAX_REPEATS).collect()
+        }
+        "DELETION_HELD" | "ACCESS_HELD" => {
+            let review = run(
+                tr!("Review what the restore has changed"),
+                "wmall meta review",
+            );
+            let access = survey.is_access_held.then(|| {
+                run(
+                    tr!("Then let gateways accept access keys again"),
+                    "wmall meta allow-access",
+                )
+            });
+            let deletion = status.deletion_held.then(|| general_advice(cause));
+            [review].into_iter().chain(access).chain(deletion).collect()
+        }
+        "CHUNKS_IN_DANGER" | "CHUNKS_DEGRADED" if !subjects.is_empty() => {
+            vec![advise(tr!(
+                "Wait while {} fetches its missing pieces, and stop no node until then",
+                words::list(subjects)
+            ))]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the ways to get more space, or more nodes.
+fn more_space(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
+    const WORTH_WAITING_PPM: u64 = 20_000;
+    let capacity = &status.capacity;
+    let unlisted_ppm = capacity.held_ppm.saturating_sub(capacity.overall_ppm);
+    let freed_ppm = unlisted_ppm + capacity.share_ppm(status.condemned_bytes + capacity.dead_bytes);
+
+    let wait = (is_full && freed_ppm >= WORTH_WAITING_PPM).then(|| {
+        run(
+            tr!(
+                "At least {} of the ratio awaits deletion or compaction; see when",
+                words::ratio(freed_ppm)
+            ),
+            "wmall capacity",
+        )
+    });
+    let awaited = status
+        .nodes
+        .iter()
+        .filter(|node| node.state == NodeState::Suspect && node.maintenance_until_ms.is_none());
+    let options = String::from_iter(awaited.map(|node| format!(" --lose {}", node.name)));
+    let buy = run(
+        tr!("See which nodes to add, and where"),
+        format!("wmall capacity plan{options}"),
+    );
+    wait.into_iter().chain([buy]).collect()
+}
+
+pub(crate) fn remedies(
+    survey: &Survey,
+    cause: &Finding,
+    subjects: &[String],
+    consequences: &[&str],
+) -> Vec<Remedy> {
+    let status = &survey.status;
+    let has = |codes: &[&str]| {
+        codes
+            .iter()
+            .any(|code| cause.code == *code || consequences.contains(code))
+    };
+    let is_full = has(&["CAPACITY_FULL", "CAPACITY_DANGER", "CAPACITY_WARNING"]);
+    let needs_space = is_full
+        || has(&[
+            "TOO_FEW_NODES",
+            "REPAIR_STUCK",
+            "CAPACITY_SOON",
+            "CAPACITY_AFTER_LOSS",
+        ])
+        || has(&["NODES_DOWN", "DISKS_FAILED", "DISKS_QUARANTINED"]) && would_lack_nodes(status);
+
+    let mut steps = if needs_space {
+        undrains(status)
+    } else {
+        Vec::new()
+    };
+    let must_buy = needs_space && (is_full || steps.is_empty());
+    steps.extend(direct(survey, cause, subjects));
+
+    if has(&["REPAIR_HALTED"])
+        && let Some(leader) = status.members.iter().find(|member| member.leader)
+    {
+        let command = format!("wmall node set {} repair.override_halt=true", leader.name);
+        steps.push(run(
+            tr!("Only if they are gone for good, rebuild their data elsewhere"),
+            command,
+        ));
+    }
+    if must_buy {
+        steps.extend(more_space(status, is_full));
+    }
+    if steps.is_empty() {
+        steps.push(general_advice(cause));
+    }
+    steps
+}

@@ -1,0 +1,34 @@
+//! Everything that the leader reports about the store's health.
+
+use wmall_proto::health::{
+    Finding, GatewayStatus, Upkeep, access_health, gateway_health, health_with,
+};
+use wmall_proto::network::{NetworkStatus, STORE_NETWORK};
+use wmall_proto::status::ClusterStatus;
+
+use crate::work::Work;
+
+/// A part that the cluster's release lacks has its default value.
+#[derive(Debug, Clone, Default)]
+pub struct Survey {
+    pub status: ClusterStatus,
+    pub gateways: Vec<GatewayStatus>,
+    pub network: NetworkStatus,
+    pub upkeep: Upkeep,
+    pub is_access_held: bool,
+    pub work: Work,
+}
+
+impl Survey {
+    /// Runs all checks of the store, and adds the findings `of_chain`.
+    pub fn findings(&self, of_chain: &[Finding]) -> Vec<Finding> {
+        let others = [
+            &gateway_health(&self.gateways),
+            &access_health(self.is_access_held),
+            &self.upkeep.findings(),
+            &self.network.findings(&STORE_NETWORK),
+            of_chain,
+        ];
+        health_with(&self.status, &others.concat())
+    }
+}

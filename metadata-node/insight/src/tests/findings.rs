@@ -1,0 +1,210 @@
+use wmall_proto::capacity::{CapacityLevel, CapacityReport};
+use wmall_proto::grade::Grade;
+use wmall_proto::health::Severity;
+use wmall_proto::status::{DiskStatus, Mute, NodeState, NodeStatus};
+use wmall_proto::{DiskId, FileId, Incarnation, Pool, PoolId};
+
+use crate::causes::CAUSES;
+use crate::diagnosis::{Tree, diagnose};
+use crate::progress::Recovery;
+use crate::survey::Survey;
+use crate::work::{Activity, EndangeredTally};
+
+fn node(number: u32) -> NodeStatus {
+    let disk = DiskStatus {
+        id: DiskId(number),
+        name: "disk-1".into(),
+        incarnation: Incarnation([0; 16]),
+        weight: 100,
+        max_bytes: 1000,
+        capacity_bytes: 1000,
+        waiting_weight: None,
+        used_bytes: 40,
+        segment_bytes: 40,
+        pieces: 1,
+        tickets: 0,
+        dirty_groups: 0,
+        slots: 6,
+        draining: false,
+        quarantined: false,
+        writable: true,
+        failed: false,
+        delay_ms: 0,
+        fenced_before_ms: 0,
+        scrub_late_ms: 0,
+    };
+    NodeStatus {
+        name: format!("data-{number}").parse().unwrap(),
+        zone: format!("zone-{number}").parse().unwrap(),
+        waiting_zone: None,
+        address: ([127, 0, 0, 1], 1).into(),
+        release: None,
+        state: NodeState::Up,
+        maintenance_until_ms: None,
+        silent_ms: Some(5000),
+        failed_calls: 0,
+        returns: 0,
+        facts: None,
+        disks: vec![disk],
+    }
+}
+
+/// Four nodes with a `3x` pool, of which data-1 does not respond.
+fn one_node_away(state: NodeState) -> Survey {
+    let mut survey = Survey::default();
+    let status = &mut survey.status;
+    status.nodes = (1..=4).map(node).collect();
+    status.pools = vec![Pool {
+        id: PoolId(1),
+        name: "3x".parse().unwrap(),
+        scheme: "3x".parse().unwrap(),
+        pg_bits: 3,
+    }];
+    status.nodes[0].state = state;
+    status.chunks.warning = 5;
+    status.capacity.raw_bytes = 3000;
+    survey
+}
+
+fn trees(survey: &Survey) -> Vec<Tree> {
+    diagnose(survey, &survey.findings(&[]))
+}
+
+fn roots(survey: &Survey) -> Vec<&'static str> {
+    trees(survey)
+        .iter()
+        .map(|tree| tree.root.finding.code)
+        .collect()
+}
+
+fn commands(survey: &Survey) -> Vec<String> {
+    trees(survey)
+        .remove(0)
+        .root
+        .remedies
+        .into_iter()
+        .filter_map(|remedy| remedy.command)
+        .collect()
+}
+
+/// A cycle would hide all its findings.
+#[test]
+fn causes_have_no_cycle() {
+    fn climb(path: &[&str]) {
+        let rows = CAUSES
+            .iter()
+            .filter(|(consequences, _)| consequences.contains(&path[0]));
+        for cause in rows.flat_map(|(_, causes)| *causes) {
+            assert!(!path.contains(cause), "{path:?}");
+            climb(&[&[*cause], path].concat());
+        }
+    }
+    CAUSES
+        .iter()
+        .flat_map(|(codes, _)| *codes)
+        .for_each(|code| climb(&[code]));
+}
+
+#[test]
+fn undrain_is_offered_only_when_it_helps() {
+    let restart = "systemctl restart wmall-data-node@data-1";
+    let mut survey = one_node_away(NodeState::Suspect);
+    survey.status.nodes[3].disks[0].draining = true;
+    assert_eq!(commands(&survey), ["wmall node undrain data-4", restart]);
+
+    survey.status.nodes.push(node(5));
+    assert_eq!(commands(&survey), [restart]);
+
+    survey.status.nodes.truncate(3);
+    assert_eq!(
+        commands(&survey),
+        [restart, "wmall capacity plan --lose data-1"]
+    );
+}
+
+#[test]
+fn cause_has_the_impact_of_its_consequences_unless_muted() {
+    let mut survey = one_node_away(NodeState::Down);
+    survey.status.capacity.overall_ppm = CapacityReport::NO_ROOM_PPM;
+    survey.status.repair.stuck = 6;
+    assert_eq!(roots(&survey), ["NODES_DOWN"]);
+    assert_eq!(trees(&survey)[0].impact(), Some(Severity::Error));
+
+    survey.status.mutes.push(Mute {
+        code: "NODES_DOWN".into(),
+        until_ms: 1,
+    });
+    assert_eq!(
+        roots(&survey),
+        ["TOO_FEW_NODES", "CHUNKS_DEGRADED", "NODES_DOWN"]
+    );
+}
+
+#[test]
+fn dead_node_hides_no_unrelated_finding() {
+    let mut survey = one_node_away(NodeState::Down);
+    survey.status.capacity.level = CapacityLevel::Warning;
+    survey.status.capacity.ratio_ppm = 750_000;
+    assert_eq!(roots(&survey), ["NODES_DOWN"]);
+
+    // A suspect node still counts as capacity, so the cluster was as full before.
+    survey.status.nodes[0].state = NodeState::Suspect;
+    survey.status.chunks.lost = 1;
+    assert_eq!(
+        roots(&survey),
+        ["CHUNKS_LOST", "NODES_DOWN", "CAPACITY_WARNING"]
+    );
+
+    let mut rebuilt = one_node_away(NodeState::Down);
+    rebuilt.status.nodes[0].disks[0].slots = 0;
+    assert!(roots(&rebuilt).contains(&"CHUNKS_DEGRADED"));
+}
+
+#[test]
+fn recovery_waits_then_follows_the_rate() {
+    let mut survey = one_node_away(NodeState::Suspect);
+    survey.work.repair_delay_ms = Some(65_000);
+    assert_eq!(
+        Recovery::of(&survey),
+        Recovery::Waiting {
+            starts_in_ms: 60_000
+        }
+    );
+
+    survey.status.nodes[0].silent_ms = Some(70_000);
+    survey.work.missing_bytes = 6000;
+    survey.work.activity = [0, 100, 300]
+        .map(|repaired| Activity {
+            repaired,
+            ..Activity::default()
+        })
+        .into();
+    assert_eq!(
+        Recovery::of(&survey),
+        Recovery::Repairing {
+            eta_ms: Some(30_000)
+        }
+    );
+
+    survey.status.nodes.pop();
+    assert_eq!(Recovery::of(&survey), Recovery::Blocked);
+}
+
+#[test]
+fn endangered_segments_merge_into_bounded_runs() {
+    let mut tally = EndangeredTally::default();
+    for first in [11].into_iter().chain((1..3000).step_by(100)) {
+        let name = format!(
+            "{}{:020}-{first:020}-{}",
+            wmall_archive::Kind::Segment.prefix(),
+            first + 9,
+            FileId([0; 32])
+        );
+        let bucket = "chain-0123456789abcdef".parse().unwrap();
+        tally.add(Some((bucket, name.parse().unwrap())), 1, Grade::Danger);
+    }
+
+    let heights = tally.finish().remove(0).heights;
+    assert_eq!(heights[..2], [(1, 20), (101, 110)]);
+    assert_eq!(heights[19..], [(1901, 2910)]);
+}

@@ -1,0 +1,303 @@
+//! How full each pool, zone, disk and bucket is, and when each reaches the alarm.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use wmall_placement::{DiskSpace, running_capacity, to_ppm, usable_bytes};
+use wmall_proto::capacity::{CapacityLevel, CapacityReport};
+use wmall_proto::lifecycle::{Action, LifecycleRule, RuleVersions};
+use wmall_proto::pool::{Bucket, BucketRules, Pool};
+use wmall_proto::{BucketName, NodeName, PoolName, Scheme, ZoneName};
+
+use crate::accounts::ByteAccount;
+use crate::inventory::{Inventory, PoolFacts, overhead};
+use crate::purchase::Purchase;
+
+const ALARM: f64 = CapacityLevel::WARNING_PPM as f64 / 1e6;
+const WRITES_STOP: f64 = CapacityLevel::WRITES_STOP_PPM as f64 / 1e6;
+
+/// How full something is. A pool counts bytes of content; a zone or a disk counts disk space.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Fill {
+    /// Bytes in use.
+    pub used_bytes: u64,
+    /// Bytes that can still be written. Pools share their disks, so their figures do not add up.
+    pub writable_bytes: u64,
+    /// The fill level in millionths. For a pool: all pools' disk space, divided by what this pool can use.
+    pub ratio_ppm: u64,
+    /// Median growth in bytes per day. Null until there are enough samples.
+    pub growth_per_day: Option<i64>,
+    /// When the level reaches 0.70, in milliseconds since the Unix epoch: now if it has, and null if that is not in sight.
+    pub alarm_ms: Option<u64>,
+}
+
+/// The usage of a pool.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PoolUsage {
+    /// Name of the pool.
+    pub name: PoolName,
+    /// Its redundancy scheme.
+    pub scheme: Scheme,
+    #[serde(flatten)]
+    pub fill: Fill,
+}
+
+/// The usage of a zone's disks that are in service.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ZoneUsage {
+    /// Name of the zone.
+    pub name: ZoneName,
+    #[serde(flatten)]
+    pub fill: Fill,
+}
+
+/// The usage of a disk.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct DiskUsage {
+    /// The zone of its node.
+    pub zone: ZoneName,
+    /// Its node.
+    pub node: NodeName,
+    /// Its name on the node.
+    pub name: String,
+    /// Whether it counts as capacity: it has slots, and is neither down, draining nor quarantined.
+    pub in_service: bool,
+    #[serde(flatten)]
+    pub fill: Fill,
+}
+
+/// What a lifecycle rule does.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RuleEffect {
+    /// Moves objects to this pool.
+    Move(PoolName),
+    /// Expires current objects.
+    Expire,
+    /// Expires noncurrent versions.
+    ExpireVersions,
+    /// Removes delete markers or unfinished uploads.
+    Prune,
+}
+
+/// A lifecycle rule in short.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct RuleSummary {
+    /// The first 64 characters of its prefix.
+    pub prefix: String,
+    /// What it does.
+    pub effect: RuleEffect,
+    /// The age at which it acts, in milliseconds.
+    pub after_ms: u64,
+}
+
+impl From<&LifecycleRule> for RuleSummary {
+    fn from(rule: &LifecycleRule) -> Self {
+        let effect = match (&rule.action, rule.filter.versions) {
+            (Action::Move(to), _) => RuleEffect::Move(to.pool.clone()),
+            (Action::Expire, RuleVersions::Noncurrent { .. }) => RuleEffect::ExpireVersions,
+            (Action::Expire, _) => RuleEffect::Expire,
+            (Action::PruneMarkers | Action::AbortUploads, _) => RuleEffect::Prune,
+        };
+        Self {
+            prefix: rule.objects.prefix.chars().take(64).collect(),
+            effect,
+            after_ms: rule.objects.older_than_ms,
+        }
+    }
+}
+
+/// The usage and the rules of a bucket.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct BucketUsage {
+    /// Name of the bucket.
+    pub name: BucketName,
+    /// The pool of its new objects.
+    pub pool: String,
+    /// Number of current objects.
+    pub objects: u64,
+    /// Bytes that count towards its quota.
+    pub used_bytes: u64,
+    /// Its quotas, retention and undelete period.
+    pub rules: BucketRules,
+    /// Its enabled lifecycle rules. `wmall bucket lifecycle ls` has their filters.
+    pub lifecycle: Vec<RuleSummary>,
+    /// Median growth in bytes per day. Null until there are enough samples.
+    pub growth_per_day: Option<i64>,
+    /// The lag of its slowest mirror in milliseconds. Null if no mirror reports.
+    pub mirror_lag_ms: Option<u64>,
+}
+
+impl BucketUsage {
+    /// Describes a bucket without its lifecycle rules, growth and mirrors.
+    pub fn of(bucket: &Bucket, pool: Option<&Pool>) -> Self {
+        Self {
+            name: bucket.name.clone(),
+            pool: pool.map(|pool| pool.name.to_string()).unwrap_or_default(),
+            objects: bucket.objects,
+            used_bytes: bucket.all_bytes(),
+            rules: bucket.rules,
+            lifecycle: Vec::new(),
+            growth_per_day: None,
+            mirror_lag_ms: None,
+        }
+    }
+}
+
+/// How full the parts of a cluster are.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Parts {
+    /// Each pool.
+    pub pools: Vec<PoolUsage>,
+    /// Each zone.
+    pub zones: Vec<ZoneUsage>,
+    /// Each disk.
+    pub disks: Vec<DiskUsage>,
+    /// The nodes to add.
+    pub to_add: Option<Purchase>,
+}
+
+/// Where a cluster's space goes.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Usage {
+    #[serde(flatten)]
+    pub parts: Parts,
+    /// What the responding disks hold. Empty while the leader is still counting.
+    pub accounts: Vec<ByteAccount>,
+    /// The 256 largest buckets. Empty except for an operator.
+    pub buckets: Vec<BucketUsage>,
+}
+
+/// Some disk space, and its share of the cluster's growth.
+#[derive(Clone, Copy, Default)]
+struct Volume {
+    used: u64,
+    room: u64,
+    share: f64,
+}
+
+impl Volume {
+    fn fill(self, inventory: &Inventory) -> Fill {
+        let trend = inventory.trend.as_ref();
+        let left = self.room as f64 * ALARM - self.used as f64;
+        let alarm_in_ms = match self.room {
+            0 => None,
+            _ if left <= 0.0 => Some(0),
+            _ => trend.and_then(|trend| trend.time_to_grow(left / self.share)),
+        };
+
+        Fill {
+            used_bytes: self.used,
+            writable_bytes: self.room.saturating_sub(self.used),
+            ratio_ppm: to_ppm(self.used, self.room),
+            growth_per_day: trend.map(|trend| (trend.per_day * self.share) as i64),
+            alarm_ms: alarm_in_ms.map(|ms| inventory.now_ms + ms),
+        }
+    }
+}
+
+fn pool_usage(
+    inventory: &Inventory,
+    disks: &[DiskSpace],
+    report: &CapacityReport,
+    facts: &PoolFacts,
+) -> PoolUsage {
+    let scheme = facts.pool.scheme;
+    let used = match report.held_ppm > report.overall_ppm || report.lacks_nodes() {
+        true => (report.total_bytes as f64 * report.held_ppm as f64 / 1e6) as u64,
+        false => report.needed_bytes,
+    };
+    let room = usable_bytes(disks, scheme);
+
+    // Writes stop at the cluster's limit, or when the first of the pool's disks is full.
+    let of_cluster = room.min(report.total_bytes) as f64 * WRITES_STOP - used as f64;
+    let holders = inventory
+        .disks
+        .iter()
+        .filter(|(id, disk)| disk.counts && facts.share(**id) > 0.0);
+    let of_disks = holders
+        .map(|(id, disk)| disk.room().saturating_sub(disk.used_bytes) as f64 / facts.share(*id));
+
+    let fill = Fill {
+        used_bytes: facts.bytes,
+        writable_bytes: (of_disks.fold(of_cluster, f64::min) / overhead(scheme)) as u64,
+        growth_per_day: facts.growth_per_day,
+        ..Volume {
+            used: used.max(1),
+            room,
+            share: 1.0,
+        }
+        .fill(inventory)
+    };
+    PoolUsage {
+        name: facts.pool.name.clone(),
+        scheme,
+        fill,
+    }
+}
+
+impl Parts {
+    /// `until_ms` and `node_bytes` select the nodes to add.
+    pub fn of(inventory: &Inventory, until_ms: Option<u64>, node_bytes: Option<u64>) -> Self {
+        let spaces = inventory.spaces();
+        let report = running_capacity(&spaces, &inventory.needs(0.0));
+        let shares = inventory.growth_shares();
+
+        let mut zones = BTreeMap::<&ZoneName, Volume>::new();
+        let mut disks = Vec::new();
+        for (id, disk) in &inventory.disks {
+            let share = inventory
+                .pools
+                .iter()
+                .zip(&shares)
+                .map(|(facts, share)| share * facts.share(*id))
+                .sum();
+            let volume = Volume {
+                used: disk.used_bytes.min(disk.room()),
+                room: disk.room(),
+                share,
+            };
+            let mut fill = volume.fill(inventory);
+
+            let zone = zones.entry(&disk.zone).or_default();
+            if disk.counts {
+                zone.used = zone.used.saturating_add(volume.used);
+                zone.room = zone.room.saturating_add(volume.room);
+                zone.share += volume.share;
+            } else {
+                fill = Fill {
+                    writable_bytes: 0,
+                    growth_per_day: None,
+                    alarm_ms: None,
+                    ..fill
+                };
+            }
+            disks.push(DiskUsage {
+                zone: disk.zone.clone(),
+                node: disk.node.clone(),
+                name: disk.disk.clone(),
+                in_service: disk.counts,
+                fill,
+            });
+        }
+        disks.sort_by_key(|disk| std::cmp::Reverse((disk.in_service, disk.fill.ratio_ppm)));
+
+        Self {
+            pools: inventory
+                .pools
+                .iter()
+                .map(|facts| pool_usage(inventory, &spaces, &report, facts))
+                .collect(),
+            zones: zones
+                .into_iter()
+                .map(|(name, volume)| ZoneUsage {
+                    name: name.clone(),
+                    fill: volume.fill(inventory),
+                })
+                .collect(),
+            disks,
+            to_add: Purchase::of(inventory, until_ms, node_bytes),
+        }
+    }
+}

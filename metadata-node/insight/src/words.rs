@@ -1,0 +1,62 @@
+//! Formats numbers, times and lists for display.
+
+pub use wmall_pages::show_time as at;
+use wmall_proto::capacity::CapacityReport;
+
+use crate::language::word;
+use crate::tr;
+
+/// Formats a byte count in the largest binary unit that gives a value of at least 1.
+pub fn bytes(bytes: u64) -> String {
+    const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+    let mut value = bytes as f64;
+    let mut unit = 0;
+    while value >= 1024.0 && unit + 1 < UNITS.len() {
+        (value, unit) = (value / 1024.0, unit + 1);
+    }
+    if unit == 0 {
+        format!("{bytes} B")
+    } else {
+        format!("{value:.1} {}", UNITS[unit])
+    }
+}
+
+/// Formats a growth in bytes per day.
+pub fn growth(per_day: Option<i64>) -> String {
+    let signed = |rate: i64| {
+        format!(
+            "{}{}",
+            if rate < 0 { "-" } else { "" },
+            bytes(rate.unsigned_abs())
+        )
+    };
+    per_day.map_or("-".into(), signed)
+}
+
+/// Formats a ratio given in millionths, as `0.70`.
+pub fn ratio(ppm: u64) -> String {
+    match ppm {
+        CapacityReport::NO_ROOM_PPM.. => tr!("too few nodes"),
+        _ => format!("{:.2}", ppm as f64 / 1e6),
+    }
+}
+
+/// Formats a duration with a single unit.
+pub fn span(ms: u64) -> String {
+    let english = wmall_proto::health::span(ms);
+    Vec::from_iter(english.split(' ').map(word)).join(" ")
+}
+
+/// Formats the day of a time, in UTC.
+pub fn day(ms: u64) -> String {
+    at(ms).chars().take(10).collect()
+}
+
+/// Lists the first few names, and counts the others.
+pub fn list(names: &[String]) -> String {
+    const SHOWN: usize = 6;
+    match names.split_at_checked(SHOWN) {
+        Some((first, rest @ [_, ..])) => tr!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}

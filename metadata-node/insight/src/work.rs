@@ -1,0 +1,110 @@
+//! The work in progress, as the leader observes it: traffic, repair, jobs, and the data that is in danger.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use wmall_archive::{ArchiveName, Kind, is_long_bucket};
+use wmall_proto::grade::Grade;
+use wmall_proto::job::JobView;
+use wmall_proto::{BucketName, ObjectName};
+
+const MAX_BUCKETS: usize = 100;
+const MAX_RANGES: usize = 20;
+
+/// The rates of all data nodes together, in bytes per second.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Activity {
+    /// The end of the measured interval, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// Read by clients.
+    pub read: u64,
+    /// Sent by clients, without the copies that data nodes relay.
+    pub written: u64,
+    /// Stored by repairs, drains and rebalancing.
+    pub repaired: u64,
+    /// Verified by scrubs.
+    pub scrubbed: u64,
+}
+
+/// The objects of one bucket that have a chunk in danger, or worse.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Endangered {
+    /// Null for the files without a name.
+    pub bucket: Option<BucketName>,
+    /// The worst grade among them.
+    pub grade: Grade,
+    /// Number of objects and versions.
+    pub objects: u64,
+    /// Their size in bytes.
+    pub bytes: u64,
+    /// The first and last height of each run of archived blocks among them. The twentieth run covers all later ones.
+    pub heights: Vec<(u64, u64)>,
+}
+
+/// Adds up endangered objects by bucket.
+#[derive(Default)]
+pub struct EndangeredTally(BTreeMap<Option<BucketName>, Endangered>);
+
+fn heights_of((bucket, name): &(BucketName, ObjectName)) -> Option<(u64, u64)> {
+    let long = bucket.as_str().trim_end_matches("-short").parse().ok()?;
+    let name: ArchiveName = name.as_str().parse().ok()?;
+    (is_long_bucket(&long) && matches!(name.kind, Kind::Segment | Kind::Tail))
+        .then_some((name.first.0, name.last.0))
+}
+
+fn add_range(ranges: &mut Vec<(u64, u64)>, new: (u64, u64)) {
+    ranges.push(new);
+    ranges.sort_unstable();
+
+    for (first, last) in std::mem::take(ranges) {
+        let is_full = ranges.len() == MAX_RANGES;
+        match ranges.last_mut() {
+            Some((_, end)) if is_full || first <= end.saturating_add(1) => *end = last.max(*end),
+            _ => ranges.push((first, last)),
+        }
+    }
+}
+
+impl EndangeredTally {
+    pub fn add(&mut self, object: Option<(BucketName, ObjectName)>, bytes: u64, grade: Grade) {
+        let heights = object.as_ref().and_then(heights_of);
+        let bucket = object.map(|(bucket, _)| bucket);
+        let entry = self.0.entry(bucket.clone()).or_insert(Endangered {
+            bucket,
+            grade,
+            objects: 0,
+            bytes: 0,
+            heights: Vec::new(),
+        });
+
+        entry.grade = entry.grade.max(grade);
+        entry.objects += 1;
+        entry.bytes += bytes;
+        if let Some(heights) = heights {
+            add_range(&mut entry.heights, heights);
+        }
+    }
+
+    /// Returns the worst buckets.
+    pub fn finish(self) -> Vec<Endangered> {
+        let mut all = Vec::from_iter(self.0.into_values());
+        all.sort_by_key(|one| std::cmp::Reverse((one.grade, !one.heights.is_empty(), one.bytes)));
+        all.truncate(MAX_BUCKETS);
+        all
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Work {
+    /// The last hour under this leader, oldest first.
+    pub activity: Vec<Activity>,
+    /// The estimated size of the pieces that readable chunks lack.
+    pub missing_bytes: u64,
+    /// How long a node is unresponsive before its data is rebuilt.
+    pub repair_delay_ms: Option<u64>,
+    /// The unfinished jobs. Empty for a user.
+    pub jobs: Vec<JobView>,
+    /// Empty except for an operator.
+    pub endangered: Vec<Endangered>,
+}

@@ -1,0 +1,47 @@
+//! Chooses the language of a request: by the reader's cookie, or else by the browser's preference.
+
+use axum::extract::{Path, Request};
+use axum::http::{HeaderMap, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Redirect, Response};
+use wmall_insight::language::{Language, prefers_chinese};
+
+const COOKIE: &str = "wmall_language";
+
+pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let lines = headers
+        .get_all(header::COOKIE)
+        .iter()
+        .filter_map(|value| value.to_str().ok());
+    let mut pairs = lines
+        .flat_map(|line| line.split(';'))
+        .filter_map(|pair| pair.trim().split_once('='));
+    pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
+}
+
+pub(super) fn of(headers: &HeaderMap) -> Language {
+    let preferred = || headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok();
+    match cookie(headers, COOKIE)
+        .or_else(preferred)
+        .is_some_and(prefers_chinese)
+    {
+        true => Language::Chinese,
+        false => Language::English,
+    }
+}
+
+/// Runs a future in a language, on whichever thread polls it.
+pub(super) async fn scoped<T>(language: Language, future: impl Future<Output = T>) -> T {
+    let mut future = std::pin::pin!(future);
+    std::future::poll_fn(|context| language.apply(|| future.as_mut().poll(context))).await
+}
+
+pub(super) async fn middleware(request: Request, next: Next) -> Response {
+    scoped(of(request.headers()), next.run(request)).await
+}
+
+pub(super) async fn choose(Path(tag): Path<String>) -> Response {
+    let tag = if prefers_chinese(&tag) { "zh" } else { "en" };
+    let cookie = format!("{COOKIE}={tag}; Path=/; HttpOnly; SameSite=Lax; Max-Age=31536000");
+    ([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response()
+}

@@ -1,0 +1,71 @@
+//! The handlers of the pages about capacity and plans.
+
+use std::time::Duration;
+
+use axum::extract::{RawQuery, State};
+use axum::http::StatusCode;
+use axum::response::Html;
+use wmall_dashboard::{capacity_page, plan_page};
+use wmall_insight::scenario::Scenario;
+use wmall_proto::insight::InsightQuery;
+
+use super::{Page, Refusal, Shared, Visitor, shown};
+
+const PLAN_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) async fn usage(State(dashboard): Shared, visitor: Visitor) -> Page {
+    let reader = shown(&dashboard.reader(&visitor)?);
+    let seen = dashboard.seen().await?;
+    Ok(Html(capacity_page(
+        dashboard.head(&seen, &reader),
+        &seen.usage,
+        &seen.history.records,
+    )))
+}
+
+pub(super) async fn plan(
+    State(dashboard): Shared,
+    RawQuery(query): RawQuery,
+    visitor: Visitor,
+) -> Result<(StatusCode, Html<String>), Refusal> {
+    let reader = shown(&dashboard.reader(&visitor)?);
+    let seen = dashboard.seen().await?;
+
+    let fields =
+        Vec::from_iter(form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned());
+    let mut scenario = Scenario::default();
+    let parsed = fields
+        .iter()
+        .try_for_each(|(option, text)| scenario.set(option, text));
+    if !scenario.moves.is_empty() {
+        dashboard.operator(&visitor)?;
+    }
+
+    let outcome = match parsed {
+        Err(why) => Err(why),
+        Ok(()) if scenario == Scenario::default() => Ok(None),
+        Ok(()) => {
+            let query = InsightQuery::Plan(serde_json::json!(scenario).to_string());
+            dashboard
+                .watch
+                .report(query, PLAN_TIMEOUT)
+                .await
+                .map_err(|error| error.reason)
+        }
+    };
+
+    let status = if outcome.is_ok() {
+        StatusCode::OK
+    } else {
+        StatusCode::UNPROCESSABLE_ENTITY
+    };
+    Ok((
+        status,
+        Html(plan_page(
+            dashboard.head(&seen, &reader),
+            &seen.usage,
+            &fields,
+            &outcome,
+        )),
+    ))
+}

@@ -1,0 +1,302 @@
+//! Collects the inputs of the reports that `wmall_insight` computes. All methods may block.
+
+mod plan;
+mod scan;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use wmall_insight::accounts::{ByteAccount, Holdings};
+use wmall_insight::inventory::{History, Inventory, PoolFacts};
+use wmall_insight::survey::Survey;
+use wmall_insight::usage::{BucketUsage, Parts, Usage};
+use wmall_insight::work::{Endangered, EndangeredTally, Work};
+use wmall_kv::StoreError;
+use wmall_placement::Trend;
+use wmall_proto::grade::{Grade, GradeCounts};
+use wmall_proto::insight::{InsightQuery, KeptChunks};
+use wmall_proto::pool::Bucket;
+use wmall_proto::status::{ClusterStatus, NodeState};
+use wmall_proto::{Role, RpcError, Topology};
+use wmall_state::Margins;
+
+use self::scan::CachedScan;
+use crate::leader::history::largest_buckets;
+use crate::leader::{ActivityLog, Graces, Space};
+use crate::status::StatusSource;
+
+/// What the reports keep between requests.
+#[derive(Default)]
+pub(crate) struct InsightCaches {
+    kept: CachedScan<KeptChunks>,
+    grades: CachedScan<(GradeCounts, Margins)>,
+    endangered: CachedScan<Vec<Endangered>>,
+    buckets: CachedScan<Vec<Bucket>>,
+    /// The history, and the time of the last usage sample when it was loaded.
+    history: Mutex<(u64, Arc<History>)>,
+    planning: Mutex<()>,
+}
+
+#[derive(Clone)]
+pub(crate) struct InsightSource {
+    pub(crate) status: StatusSource,
+    pub(crate) activity: Arc<ActivityLog>,
+    pub(crate) caches: Arc<InsightCaches>,
+    pub(crate) graces: Graces,
+    pub(crate) repair_delay_ms: u64,
+}
+
+fn sees_buckets(role: Role) -> bool {
+    matches!(role, Role::Admin | Role::Metadata)
+}
+
+impl InsightSource {
+    /// Returns a report as JSON, with what the role may see.
+    pub(crate) fn answer(&self, query: &InsightQuery, role: Role) -> Result<String, RpcError> {
+        let json = match query {
+            InsightQuery::Work => {
+                serde_json::to_string(&self.work(role).map_err(RpcError::internal)?)
+            }
+            InsightQuery::Usage => {
+                serde_json::to_string(&self.usage(role).map_err(RpcError::internal)?)
+            }
+            InsightQuery::Plan(scenario) => {
+                serde_json::to_string(&self.plan(scenario, sees_buckets(role))?)
+            }
+            InsightQuery::History => {
+                // With all buckets, the records would not fit in a response.
+                const MAX_BUCKETS: usize = 64;
+                let shown = if sees_buckets(role) {
+                    self.largest_buckets()
+                } else {
+                    Vec::new()
+                };
+                let mut records = self.history().map_err(RpcError::internal)?.records.clone();
+                for record in &mut records {
+                    let sizes = shown
+                        .iter()
+                        .take(MAX_BUCKETS)
+                        .filter_map(|bucket| record.buckets.remove_entry(bucket.name.as_str()));
+                    record.buckets = sizes.collect();
+                }
+                serde_json::to_string(&records)
+            }
+        };
+        json.map_err(RpcError::internal)
+    }
+
+    pub(crate) fn survey(&self, status: ClusterStatus) -> Result<Survey, StoreError> {
+        Ok(Survey {
+            status,
+            gateways: self.status.gateways()?,
+            network: self.status.links.latest(),
+            upkeep: self.status.upkeep()?,
+            is_access_held: self.status.state.is_access_held()?,
+            work: self.work(Role::Metadata)?,
+        })
+    }
+
+    fn missing_bytes(&self, margins: &Margins) -> u64 {
+        let topology = self.status.state.topology();
+        let (_, counters) = self.status.state.counters();
+        let sizes = margins.iter().filter_map(|((id, margin), chunks)| {
+            let scheme = topology.pools.get(id)?.pool.scheme;
+            let pool = counters.pools.get(id)?;
+            let pieces = (scheme.width() - scheme.needed()).saturating_sub((*margin)?) as u64;
+            Some(
+                chunks
+                    * pieces
+                    * pool
+                        .bytes
+                        .checked_div(pool.chunks * scheme.needed() as u64)?,
+            )
+        });
+        sizes.sum()
+    }
+
+    fn work(&self, role: Role) -> Result<Work, StoreError> {
+        let source = self.status.clone();
+        let grading = move || {
+            source
+                .state
+                .grades_and_margins(&source.silent(Instant::now()))
+        };
+        let (grades, margins) = self.caches.grades.get(grading).unwrap_or_default();
+        let mut work = Work {
+            activity: self.activity.rounds(),
+            missing_bytes: self.missing_bytes(&margins),
+            repair_delay_ms: Some(self.repair_delay_ms),
+            ..Work::default()
+        };
+
+        if sees_buckets(role) || role == Role::Viewer {
+            let moves = self
+                .status
+                .state
+                .move_jobs()?
+                .into_iter()
+                .filter(|stored| !stored.job.state.has_ended());
+            work.jobs = self.status.jobs(|job| !job.state.has_ended());
+            work.jobs
+                .extend(moves.map(|stored| stored.view(self.status.clock.now_ms())));
+        }
+
+        if sees_buckets(role) && grades.worst() >= Grade::Danger {
+            let state = self.status.state.clone();
+            let silent = self.status.silent(Instant::now());
+            let scanning = move || {
+                let mut tally = EndangeredTally::default();
+                state.endangered(&silent, |name, bytes, grade| tally.add(name, bytes, grade))?;
+                Ok(tally.finish())
+            };
+            work.endangered = self.caches.endangered.get(scanning).unwrap_or_default();
+        }
+        Ok(work)
+    }
+
+    /// Works on any member.
+    pub(crate) fn history(&self) -> Result<Arc<History>, StoreError> {
+        let state = &self.status.state;
+        let sampled_ms = state.samples().last().map_or(0, |last| last.at_ms);
+
+        let mut cached = self
+            .caches
+            .history
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if cached.0 != sampled_ms {
+            *cached = (sampled_ms, Arc::new(History::new(state.usage_history()?)));
+        }
+        Ok(cached.1.clone())
+    }
+
+    fn inventory(&self, topology: &Topology) -> Result<Inventory, StoreError> {
+        let StatusSource {
+            state,
+            liveness,
+            clock,
+            mover,
+            ..
+        } = &self.status;
+        let (_, counters) = state.counters();
+        let history = self.history()?;
+
+        let pools = topology.pools.iter().map(|(id, table)| {
+            let mut slots = HashMap::new();
+            for disk in table.rows.iter().flat_map(|row| &row.slots) {
+                *slots.entry(*disk).or_default() += 1;
+            }
+            PoolFacts {
+                pool: table.pool.clone(),
+                bytes: counters.pools.get(id).map_or(0, |pool| pool.bytes),
+                growth_per_day: history.pools.get(table.pool.name.as_str()).copied(),
+                slots: slots.into_iter().collect(),
+            }
+        });
+
+        // `Space` has the disks of known nodes, in the order of their ids.
+        let ids = topology
+            .disks
+            .keys()
+            .copied()
+            .filter(|id| topology.node_of(*id).is_some());
+        Ok(Inventory {
+            now_ms: clock.now_ms(),
+            disks: ids
+                .zip(Space::now(topology, &counters, liveness, Instant::now()).disks)
+                .collect(),
+            pools: pools.collect(),
+            trend: Trend::of(&state.gross_samples()?, &mover.savings()),
+        })
+    }
+
+    fn accounts(&self, topology: &Topology, inventory: &Inventory) -> Option<Vec<ByteAccount>> {
+        let Graces {
+            condemned_ms,
+            upload_ms,
+        } = self.graces;
+        let state = self.status.state.clone();
+        let is_held = state.counters().1.deletion_held;
+        let mut holdings = Holdings {
+            pools: &Vec::from_iter(
+                inventory
+                    .pools
+                    .iter()
+                    .map(|facts| (facts.pool.id, facts.need())),
+            ),
+            kept: &self.caches.kept.get(move || state.kept_chunks(upload_ms))?,
+            piece_bytes: 0,
+            dead_bytes: 0,
+            condemned_grace_ms: condemned_ms,
+            fenced_by_ms: (!is_held)
+                .then(|| inventory.now_ms.saturating_add(upload_ms + upload_ms / 24)),
+        };
+
+        for node in topology.nodes.keys() {
+            let (state, _, disks) = self.status.liveness.of(node, Instant::now());
+            for disk in disks
+                .values()
+                .filter(|disk| state == NodeState::Up && !disk.failed)
+            {
+                holdings.piece_bytes = holdings.piece_bytes.saturating_add(disk.used_bytes);
+                holdings.dead_bytes = holdings.dead_bytes.saturating_add(disk.dead_bytes);
+            }
+        }
+        Some(holdings.accounts())
+    }
+
+    fn largest_buckets(&self) -> Vec<Bucket> {
+        let state = self.status.state.clone();
+        self.caches
+            .buckets
+            .get(move || largest_buckets(&state))
+            .unwrap_or_default()
+    }
+
+    /// Works on any member.
+    pub(crate) fn bucket_usage(&self, buckets: &[Bucket]) -> Result<Vec<BucketUsage>, StoreError> {
+        let topology = self.status.state.topology();
+        let history = self.history()?;
+        let upkeep = self.status.upkeep()?;
+        let lifecycles = BTreeMap::from_iter(self.status.state.lifecycles()?);
+
+        let describe = |bucket: &Bucket| {
+            let rules = lifecycles
+                .get(&bucket.name)
+                .into_iter()
+                .flatten()
+                .filter(|rule| !rule.filter.is_disabled);
+            let mirrors = upkeep
+                .mirrors
+                .iter()
+                .filter(|mirror| mirror.bucket == bucket.name);
+            BucketUsage {
+                lifecycle: rules.map(Into::into).collect(),
+                growth_per_day: history.buckets.get(bucket.name.as_str()).copied(),
+                mirror_lag_ms: mirrors.map(|mirror| upkeep.lag_ms(mirror)).max(),
+                ..BucketUsage::of(
+                    bucket,
+                    topology.pools.get(&bucket.pool).map(|table| &table.pool),
+                )
+            }
+        };
+        Ok(buckets.iter().map(describe).collect())
+    }
+
+    pub(crate) fn usage(&self, role: Role) -> Result<Usage, StoreError> {
+        let topology = self.status.state.topology();
+        let inventory = self.inventory(&topology)?;
+        let buckets = if sees_buckets(role) {
+            self.largest_buckets()
+        } else {
+            Vec::new()
+        };
+
+        Ok(Usage {
+            parts: Parts::of(&inventory, None, None),
+            accounts: self.accounts(&topology, &inventory).unwrap_or_default(),
+            buckets: self.bucket_usage(&buckets)?,
+        })
+    }
+}

@@ -1,0 +1,108 @@
+//! Caches the result of a scan of the metadata, whose cost grows with the cluster.
+//!
+//! A quick scan runs for each caller. A slow one runs on its own thread, for at most a twentieth of the time, and callers
+//! get its previous result.
+
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use wmall_kv::StoreError;
+
+/// How long a caller waits for a scan that was quick before.
+const MAX_WAIT: Duration = Duration::from_millis(500);
+const QUICK: Duration = Duration::from_millis(50);
+const REST_FACTOR: u32 = 20;
+/// A result expires this long after the next scan should have ended.
+const MAX_AGE: Duration = Duration::from_secs(600);
+
+struct Finished<T> {
+    value: T,
+    at: Instant,
+    took: Duration,
+}
+
+struct Progress<T> {
+    last: Option<Finished<T>>,
+    is_running: bool,
+}
+
+pub(super) struct CachedScan<T>(Arc<(Mutex<Progress<T>>, Condvar)>);
+
+impl<T> Default for CachedScan<T> {
+    fn default() -> Self {
+        Self(Arc::new((
+            Mutex::new(Progress {
+                last: None,
+                is_running: false,
+            }),
+            Condvar::new(),
+        )))
+    }
+}
+
+impl<T: Clone + Send + 'static> CachedScan<T> {
+    /// Returns `None` until a scan has finished. It may block for [`MAX_WAIT`].
+    pub(super) fn get(
+        &self,
+        scan: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
+    ) -> Option<T> {
+        let (progress, finished) = &*self.0;
+        let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+        progress
+            .last
+            .take_if(|last| last.at.elapsed() > MAX_AGE + last.took * 2 * REST_FACTOR);
+        let is_due = progress
+            .last
+            .as_ref()
+            .is_none_or(|last| last.at.elapsed() >= last.took * REST_FACTOR);
+
+        if is_due && !progress.is_running {
+            let shared = self.0.clone();
+            let run = move || {
+                let started = Instant::now();
+                // An unreadable state database stops the process.
+                let last = scan().ok().map(|value| Finished {
+                    value,
+                    at: Instant::now(),
+                    took: started.elapsed(),
+                });
+                *shared.0.lock().unwrap_or_else(PoisonError::into_inner) = Progress {
+                    last,
+                    is_running: false,
+                };
+                shared.1.notify_all();
+            };
+            progress.is_running = std::thread::Builder::new()
+                .name("scan".into())
+                .spawn(run)
+                .is_ok();
+
+            if progress.last.as_ref().is_none_or(|last| last.took < QUICK) {
+                let waited =
+                    finished.wait_timeout_while(progress, MAX_WAIT, |progress| progress.is_running);
+                progress = waited.unwrap_or_else(PoisonError::into_inner).0;
+            }
+        }
+
+        progress.last.as_ref().map(|last| last.value.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_scan_runs_once_and_blocks_nobody() {
+        let cache = CachedScan::default();
+        let (finish, awaited) = std::sync::mpsc::channel();
+        assert_eq!(cache.get(move || Ok(awaited.recv().unwrap())), None);
+        assert_eq!(cache.get(|| Ok(2)), None);
+
+        finish.send(1).unwrap();
+        let first = std::iter::repeat_with(|| cache.get(|| Ok(2)))
+            .flatten()
+            .next();
+        assert_eq!(first, Some(1));
+    }
+}

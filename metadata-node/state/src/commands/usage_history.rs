@@ -1,0 +1,44 @@
+//! The history of usage: the newest records, and one for each earlier day.
+
+use wmall_kv::StoreError;
+use wmall_proto::insight::UsageRecord;
+use wmall_proto::rpc::Response;
+
+use crate::context::{Context, Outcome};
+use crate::txn::Txn;
+use crate::{State, keys};
+
+const RECENT_RECORDS: usize = 48;
+/// More than 13 months. Records are pruned by number, so that a wrong clock cannot erase them.
+const DAILY_RECORDS: usize = 400;
+const DAY_MS: u64 = 86_400_000;
+
+impl Context<'_> {
+    pub(crate) fn record_history(&mut self, record: &UsageRecord) -> Outcome {
+        self.txn.put(keys::usage_record(record.at_ms), record);
+
+        let all = self.txn.first_under(keys::USAGE_HISTORY, usize::MAX)?;
+        let older = &all[..all.len().saturating_sub(RECENT_RECORDS)];
+        let day = |key: &[u8]| {
+            key.last_chunk()
+                .map(|time| u64::from_be_bytes(*time) / DAY_MS)
+        };
+        let days = older.chunk_by(|one, next| day(one) == day(next));
+
+        for (age, of_day) in days.rev().enumerate() {
+            for key in of_day.iter().skip(usize::from(age < DAILY_RECORDS)) {
+                self.txn.remove(key.clone());
+            }
+        }
+        Ok(Response::Done)
+    }
+}
+
+impl State {
+    /// Returns the history of usage, oldest first.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn usage_history(&self) -> Result<Vec<UsageRecord>, StoreError> {
+        Txn::new(&*self.store).values(keys::USAGE_HISTORY)
+    }
+}

@@ -1,0 +1,102 @@
+//! Finds the objects that have a chunk in danger, or worse. The scan visits every object, and holds no lock.
+
+use std::collections::BTreeMap;
+
+use wmall_kv::StoreError;
+use wmall_placement::grade;
+use wmall_proto::chunk::PieceState;
+use wmall_proto::file::{Pin, TrashRecord};
+use wmall_proto::grade::Grade;
+use wmall_proto::{BucketName, ChunkId, ObjectName, PoolId};
+
+use super::places::Places;
+use super::{UnavailableDisks, object_entry};
+use crate::lists::StoredFile;
+use crate::txn::{Txn, decode, each};
+use crate::{State, keys};
+
+impl State {
+    /// Returns a function that grades chunks as they are now.
+    fn grader(
+        &self,
+        silent: &UnavailableDisks,
+    ) -> Result<impl FnMut(PoolId, &ChunkId) -> Option<Grade> + use<>, StoreError> {
+        let derived = self.read();
+        let ticketed = self.ticketed(&derived)?;
+        let topology = derived.topology.clone();
+        let places = Places::new(&topology, silent);
+        let mut rows = BTreeMap::new();
+
+        Ok(move |pool: PoolId, chunk: &ChunkId| {
+            let (group, row) = topology.row_of(pool, chunk)?;
+            let mut pieces = rows
+                .entry(group)
+                .or_insert_with(|| places.row_facts(row))
+                .clone();
+            let missing = ticketed.get(&group).and_then(|chunks| chunks.get(chunk));
+            for slot in missing.into_iter().flatten() {
+                pieces.get_mut(usize::from(*slot))?.state = PieceState::Missing;
+            }
+
+            Some(grade(topology.pools.get(&pool)?.pool.scheme, true, &pieces))
+        })
+    }
+
+    /// Calls `found` with the name, the size and the worst grade of each such object, version or pinned file.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn endangered(
+        &self,
+        silent: &UnavailableDisks,
+        mut found: impl FnMut(Option<(BucketName, ObjectName)>, u64, Grade),
+    ) -> Result<(), StoreError> {
+        let store = &*self.store;
+        let txn = Txn::new(store);
+        let mut grade_of = self.grader(silent)?;
+        let mut visit = |name, file: Option<StoredFile>| {
+            let Some(StoredFile { record, lists }) = file else {
+                return Ok(());
+            };
+
+            let mut worst = None;
+            for list in lists {
+                for id in txn
+                    .get::<Vec<ChunkId>>(&keys::list(list))?
+                    .unwrap_or_default()
+                {
+                    let grades = record.pools.iter().filter_map(|pool| grade_of(*pool, &id));
+                    worst = worst.max(grades.max());
+                }
+            }
+
+            if let Some(worst) = worst.filter(|worst| *worst >= Grade::Danger) {
+                found(name, record.size, worst);
+            }
+            Ok(())
+        };
+
+        each(store, keys::OBJECTS, |key, value| {
+            let Some(bucket) = keys::bucket_in(key) else {
+                return Ok(());
+            };
+            let entry = object_entry(&keys::objects(&bucket), &(key.into(), value.into()))?;
+            visit(
+                Some((bucket, entry.name)),
+                txn.get(&keys::file(&entry.record.file))?,
+            )
+        })?;
+
+        each(store, keys::TRASH, |key, value| {
+            let name = keys::parse_trash(key).map(|(bucket, name, _)| (bucket, name));
+            visit(
+                name,
+                txn.get(&keys::file(&decode::<TrashRecord>(value)?.object.file))?,
+            )
+        })?;
+
+        each(store, keys::FILES, |_, value| {
+            let file: StoredFile = decode(value)?;
+            visit(None, Some(file).filter(|file| file.record.pin != Pin::None))
+        })
+    }
+}

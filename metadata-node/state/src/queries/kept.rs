@@ -1,0 +1,174 @@
+//! Finds the chunks that no current object has, and why each is still kept.
+//!
+//! The scan visits only old versions, removed objects and uploads. A file or a chunk counts once the scan has seen all
+//! its references, so whatever a current object shares stays live. The scan holds no lock, and may miss a concurrent change.
+
+use std::collections::BTreeMap;
+
+use wmall_kv::StoreError;
+use wmall_proto::attributes::Part;
+use wmall_proto::chunk::ChunkRecord;
+use wmall_proto::file::{Pin, TrashRecord};
+use wmall_proto::insight::{KeptChunks, KeptFor};
+use wmall_proto::pool::Bucket;
+use wmall_proto::versions::KEPT_MS;
+use wmall_proto::{ChunkId, FileId, PoolId};
+
+use crate::command::Due;
+use crate::lists::{Release, StoredFile};
+use crate::staged::StagedPart;
+use crate::txn::{Txn, decode, each};
+use crate::{State, keys};
+
+/// Shared files or chunks beyond this number count as live, which bounds the scan's memory.
+const MAX_SHARED: usize = 500_000;
+
+/// Why a reference exists, and when it ends.
+type Reference = (KeptFor, u64);
+
+/// The items of which the scan has seen only some references.
+struct SharedItems<K>(BTreeMap<K, (u64, Reference)>);
+
+impl<K: Ord> SharedItems<K> {
+    /// Counts one of an item's `total` references. After the last, returns what keeps the item.
+    fn count(&mut self, item: K, total: u64, reference: Reference) -> Option<Reference> {
+        let (seen, earlier) = self.0.remove(&item).unwrap_or((0, reference));
+        let combined = (earlier.0.min(reference.0), earlier.1.max(reference.1));
+        if seen + 1 >= total {
+            return Some(combined);
+        }
+
+        if self.0.len() < MAX_SHARED {
+            self.0.insert(item, (seen + 1, combined));
+        }
+        None
+    }
+}
+
+struct Scan<'a> {
+    txn: Txn<'a>,
+    files: SharedItems<FileId>,
+    chunks: SharedItems<(PoolId, ChunkId)>,
+    found: KeptChunks,
+}
+
+impl Scan<'_> {
+    fn file(&mut self, id: FileId, reference: Reference) -> Result<(), StoreError> {
+        let Some(StoredFile { record, lists }) = self.txn.get(&keys::file(&id))? else {
+            return Ok(());
+        };
+
+        let total = record.references + u64::from(record.pin != Pin::None);
+        if let Some(reference) = self.files.count(id, total, reference) {
+            for list in lists {
+                self.list(list, &record.pools, reference)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn list(
+        &mut self,
+        list: u64,
+        pools: &[PoolId],
+        reference: Reference,
+    ) -> Result<(), StoreError> {
+        let ids: Vec<ChunkId> = self.txn.get(&keys::list(list))?.unwrap_or_default();
+        for pool in pools {
+            for id in &ids {
+                self.chunk(*pool, *id, reference)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn chunk(&mut self, pool: PoolId, id: ChunkId, reference: Reference) -> Result<(), StoreError> {
+        if let Some(record) = self.txn.get::<ChunkRecord>(&keys::chunk(pool, &id))?
+            && let Some((reason, until_ms)) =
+                self.chunks.count((pool, id), record.references, reference)
+        {
+            let kept = self.found.entry((pool, reason)).or_default();
+            kept.bytes += u64::from(record.length);
+            kept.until_ms = kept.until_ms.max(until_ms);
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    /// Returns all buckets.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn all_buckets(&self) -> Result<Vec<Bucket>, StoreError> {
+        let mut all: Vec<Bucket> = Txn::new(&*self.store).values(keys::BUCKETS)?;
+        all.retain(|bucket| !bucket.removing);
+        Ok(all)
+    }
+
+    /// Returns the size of the chunks that no current object has.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub fn kept_chunks(&self, upload_grace_ms: u64) -> Result<KeptChunks, StoreError> {
+        let store = &*self.store;
+        let mut scan = Scan {
+            txn: Txn::new(store),
+            files: SharedItems(BTreeMap::new()),
+            chunks: SharedItems(BTreeMap::new()),
+            found: KeptChunks::new(),
+        };
+
+        // Chunks only move towards deletion. This order therefore counts none twice.
+        each(
+            store,
+            keys::CONDEMNED,
+            |key, _| match keys::parse_condemned(key) {
+                Some((since_ms, pool, id)) => scan.chunk(pool, id, (KeptFor::Deletion, since_ms)),
+                None => Ok(()),
+            },
+        )?;
+
+        let released = (KeptFor::Deletion, self.clock().now_ms);
+        each(
+            store,
+            keys::RELEASES,
+            |key, value| match keys::parse_release(key) {
+                Some(list) => scan.list(list, &decode::<Release>(value)?.pools, released),
+                None => Ok(()),
+            },
+        )?;
+
+        each(store, keys::TRASH, |_, value| {
+            let TrashRecord { object, due_ms, .. } = decode(value)?;
+            let reason = if due_ms < KEPT_MS {
+                KeptFor::Undelete
+            } else {
+                KeptFor::OldVersion
+            };
+            scan.file(object.file, (reason, due_ms))
+        })?;
+
+        each(store, keys::DUE, |key, _| match keys::parse_due(key) {
+            Some((due_ms, Due::Pin(file))) => scan.file(file, (KeptFor::Undelete, due_ms)),
+            Some((due_ms, Due::Multipart(upload))) => {
+                each(store, &keys::parts_of(&upload), |_, value| {
+                    scan.file(decode::<Part>(value)?.file, (KeptFor::Upload, due_ms))
+                })
+            }
+            _ => Ok(()),
+        })?;
+
+        each(store, keys::UPLOAD_PARTS, |key, value| {
+            let Some((upload, pool, _)) = keys::parse_upload_part(key) else {
+                return Ok(());
+            };
+            let fenced_ms = upload.started_ms().saturating_add(upload_grace_ms);
+            scan.list(
+                decode::<StagedPart>(value)?.list,
+                &[pool],
+                (KeptFor::Upload, fenced_ms),
+            )
+        })?;
+
+        Ok(scan.found)
+    }
+}

@@ -1,0 +1,65 @@
+//! The messages and records behind the reports for operators. Internal and unstable.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Selects a report.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum InsightQuery {
+    Work,
+    Usage,
+    History,
+    /// The effect of a scenario, which is given as JSON.
+    Plan(String),
+}
+
+/// The bytes that a data node has handled since it started.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ActivityCounters {
+    pub read: u64,
+    pub written: u64,
+    pub repaired: u64,
+    pub scrubbed: u64,
+}
+
+/// The cluster's usage at one time.
+#[derive(
+    Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
+pub struct UsageRecord {
+    /// The time, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// The completeness ratio, in millionths.
+    pub ratio_ppm: u64,
+    /// Bytes needed at full redundancy.
+    pub needed_bytes: u64,
+    /// Usable capacity in bytes.
+    pub total_bytes: u64,
+    /// Bytes of each pool, without redundancy.
+    pub pools: BTreeMap<String, u64>,
+    /// Bytes of each of the largest buckets, as its quota counts them.
+    pub buckets: BTreeMap<String, u64>,
+}
+
+/// Why the cluster keeps a chunk that no current object has. A shared chunk counts under the first that applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeptFor {
+    OldVersion,
+    Upload,
+    Undelete,
+    Deletion,
+}
+
+/// The chunks of one pool that are kept for one reason.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Kept {
+    /// Their size without redundancy.
+    pub bytes: u64,
+    /// When the last of them loses, or has lost, its last reference.
+    pub until_ms: u64,
+}
+
+pub type KeptChunks = BTreeMap<(crate::PoolId, KeptFor), Kept>;

@@ -1,0 +1,299 @@
+//! Tests the operators' reports on real nodes: causes, byte accounts, history, and plans that are carried out.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use wmall_tests::reader::Reader;
+use wmall_tests::{Cluster, bytes, status, wait_until, wmall};
+
+const LONG: Duration = Duration::from_secs(90);
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().unwrap().iter()
+}
+
+fn up(options: &str) -> Cluster {
+    let cluster = Cluster::up_with(&words(options));
+    cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 64"));
+    cluster.run(&words("bucket create hot"));
+    cluster.run(&words("bucket create coded --pool cold"));
+    cluster
+}
+
+fn put(cluster: &Cluster, name: &str, content: &[u8]) {
+    cluster.put(
+        &cluster.write("input", content),
+        &[name, "--chunk-size", "64K", "--ack", "all"],
+    );
+}
+
+fn as_user(config: &str, line: &str) -> Value {
+    let output = wmall(&[&["--config", config, "-o", "json"], &words(line)[..]].concat());
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+fn sign_in(config: &str) -> Reader {
+    Reader::sign_in(as_user(config, "dashboard")[0].as_str().unwrap())
+}
+
+#[test]
+fn dead_node_beside_a_drain_is_one_cause_and_undrain_fixes_it() {
+    let cluster = &up("--metadata 1 --data 4 --down-grace 4s");
+    put(cluster, "hot/a", &bytes(1, 1 << 20));
+    put(cluster, "coded/a", &bytes(2, 1 << 20));
+    cluster.limit_moves("metadata-1", 1);
+    cluster.wait_heartbeats(1);
+    cluster.run(&words("node drain data-4 --yes"));
+    cluster.devnet("kill", "data-1", &[]);
+
+    cluster.wait_status("the drain stalls for lack of nodes", LONG, |s| {
+        items(&s["findings"]).any(|finding| finding["code"] == "TOO_FEW_NODES")
+            && s["active_jobs"][0]["stalled"].is_string()
+            && s["endangered"][0].is_object()
+    });
+    let shown = cluster.json(&["status"]);
+    assert_eq!(shown["capacity"]["level"], "safe");
+    assert!(
+        shown["capacity"]["ratio_ppm"].as_u64() < Some(1000),
+        "{shown}"
+    );
+    assert_eq!(shown["recovery"]["state"], "blocked");
+    assert_eq!(
+        Vec::from_iter(items(&shown["endangered"]).map(|one| &one["bucket"])),
+        ["coded"]
+    );
+    assert!(cluster.run(&words("job ls")).contains("stalled: "));
+
+    let findings = cluster.json_any(&["health"]);
+    assert_eq!(
+        [&findings[0]["code"], &findings[0]["subjects"][0]],
+        ["NODES_DOWN", "data-1"]
+    );
+    assert!(
+        items(&findings).all(|one| one["severity"] == "warning" || one["cause"].is_string()),
+        "{findings}"
+    );
+    let cause = r#"wmall_health_cause{cause="NODES_DOWN",code="TOO_FEW_NODES",severity="error"}"#;
+    assert_eq!(cluster.metric("metadata-1", cause), 1);
+
+    let remedy = findings[0]["remedies"][0]["command"].as_str().unwrap();
+    let mut operator = sign_in(&cluster.config());
+    operator.cookie += "; wmall_language=zh";
+    let page = operator.page("/");
+    assert!(
+        [remedy, "数据节点无响应", ">coded<"]
+            .iter()
+            .all(|text| page.contains(text)),
+        "{page}"
+    );
+
+    // Only operators see buckets.
+    let viewer = cluster.user("viewer", "eve", &[]);
+    assert!(!sign_in(&viewer).page("/").contains(">coded<"));
+    assert_eq!(sign_in(&viewer).get("/plan?move=hot@cold").0, 403);
+    for config in [viewer, cluster.user("client", "bob", &["hot:read"])] {
+        assert_eq!(as_user(&config, "status")["endangered"], json!([]));
+        assert_eq!(as_user(&config, "capacity")["buckets"], json!([]));
+        assert_eq!(
+            as_user(&config, "capacity plan --move hot@cold"),
+            Value::Null
+        );
+    }
+
+    cluster.run(&words(remedy)[1..]);
+    cluster.run(&words("node set metadata-1 repair.slots_to_disk=64"));
+    cluster.wait_status("the remedy restores redundancy", LONG, status::all_stable);
+}
+
+#[test]
+fn accounts_are_exact_and_history_survives_the_leader() {
+    let cluster = &up("--data 3");
+    for member in ["metadata-1", "metadata-2", "metadata-3"] {
+        cluster.reconfigure(member, |config| {
+            config
+                .extend(["usage_sample_every", "reach_every"].map(|key| (key.into(), "1s".into())));
+        });
+    }
+    cluster.wait_status("traffic is measured", LONG, |s| {
+        s["activity"][1].is_object()
+    });
+
+    cluster.run(&words("bucket set hot --versioning"));
+    for (name, size) in [
+        ("hot/v", 1000),
+        ("hot/v", 2000),
+        ("coded/kept", 4000),
+        ("coded/twin", 4000),
+        ("coded/removed", 8000),
+        ("coded/purged", 16_000),
+    ] {
+        put(cluster, name, &bytes(size as u64, size));
+    }
+    for removal in [
+        "rm coded/twin",
+        "rm coded/removed",
+        "rm coded/purged --purge",
+    ] {
+        cluster.run(&words(removal));
+    }
+
+    let expected = BTreeMap::from([
+        ("live", 6000),
+        ("redundancy", 6000),
+        ("old_versions", 3000),
+        ("removed", 12_000),
+        ("awaiting_deletion", 24_000),
+    ]);
+    cluster.wait_answer(&["capacity"], "every byte has its account", LONG, |usage| {
+        let accounts = items(&usage["accounts"]).map(|one| {
+            (
+                one["kind"].as_str().unwrap(),
+                one["bytes"].as_i64().unwrap(),
+            )
+        });
+        BTreeMap::from_iter(accounts.filter(|(_, bytes)| *bytes != 0)) == expected
+    });
+    let due_ms = cluster.json(&words("ls coded/removed --removed"))[0]["due_ms"]
+        .as_u64()
+        .unwrap();
+    assert_eq!(
+        cluster.json(&["capacity"])["accounts"][3]["deleted_by_ms"],
+        due_ms + 600_000
+    );
+
+    cluster.assert_content("hot/v", &bytes(2000, 2000));
+    cluster.wait_status("reads and writes are charted", LONG, |s| {
+        ["read", "written"]
+            .iter()
+            .all(|kind| items(&s["activity"]).any(|one| one[kind] != 0))
+    });
+
+    let history = || cluster.json(&words("capacity history"));
+    wait_until("the bucket is recorded", LONG, || {
+        items(&history()).any(|one| one["buckets"]["hot"] == 3000)
+    });
+    let last = items(&history()).last().unwrap().clone();
+    cluster.devnet("kill", &cluster.leader(), &[]);
+    cluster.wait_answer(
+        &words("capacity history"),
+        "the next leader continues it",
+        LONG,
+        |all| items(all).skip_while(|one| **one != last).count() > 3,
+    );
+}
+
+#[track_caller]
+fn assert_close(what: &str, predicted: f64, actual: f64) {
+    eprintln!("{what}: predicted {predicted}, and found {actual}");
+    assert!(
+        actual > 0.0 && (predicted / actual - 1.0).abs() <= 0.05,
+        "{what}"
+    );
+}
+
+/// Returns the ratio without the space that awaits compaction.
+fn compacted_ratio(report: &Value) -> f64 {
+    let [needed, dead, total] =
+        ["needed_bytes", "dead_bytes", "total_bytes"].map(|key| report[key].as_f64().unwrap());
+    (needed - dead) / total
+}
+
+fn wait_at_rest(cluster: &Cluster) {
+    // The planner can be idle for a round between repair and rebalancing.
+    wait_until("nothing moves any more", LONG, || {
+        let layout = cluster.json(&words("layout show"));
+        let shown = cluster.json(&["status"]);
+        layout["slots"] == 0
+            && status::is_at_rest(&shown)
+            && status::all_stable(&shown)
+            && shown["jobs"] == 0
+            && shown["condemned_chunks"] == 0
+    });
+}
+
+#[test]
+fn plans_come_true() {
+    let cluster =
+        &up("--metadata 1 --data 5 --disk-bytes 1G --down-grace 12s --condemned-grace 1s");
+    // A slow restart must not start repairs that no plan has predicted.
+    cluster.reconfigure("metadata-1", |config| {
+        drop(config.insert("suspect_after".into(), "11s".into()))
+    });
+    put(cluster, "hot/a", &bytes(1, 32 << 20));
+    put(cluster, "coded/a", &bytes(2, 32 << 20));
+    cluster.wait_heartbeats(1);
+
+    let backfilled = || {
+        (1..=4)
+            .map(|number| cluster.metric(&format!("data-{number}"), "wmall_backfilled_bytes_total"))
+            .sum::<u64>()
+    };
+    let cold_bytes = || {
+        cluster.json(&["capacity"])["pools"][1]["used_bytes"]
+            .as_f64()
+            .unwrap()
+    };
+    let carry_out = |options: &str, change: &dyn Fn()| {
+        let plan = cluster.json(&words(&format!("capacity plan {options}")));
+        let before = backfilled() as f64 + 1.5 * cold_bytes();
+        change();
+        wait_at_rest(cluster);
+
+        let transfers = &plan["transfers"];
+        let predicted = [
+            &transfers["rebalanced_bytes"]["3x"],
+            &transfers["rebalanced_bytes"]["cold"],
+            &transfers["reencoded_bytes"],
+        ];
+        let moved = backfilled() as f64 + 1.5 * cold_bytes() - before;
+        assert_close(
+            options,
+            predicted.into_iter().filter_map(Value::as_f64).sum(),
+            moved,
+        );
+        assert_close(
+            options,
+            compacted_ratio(&plan["capacity"]),
+            compacted_ratio(&cluster.json(&["capacity"])),
+        );
+    };
+
+    carry_out("--add-disks 1x1G@data-1", &|| {
+        cluster.add_disk(
+            "data-1",
+            "disk-2",
+            Path::new(&cluster.path("disk-2")),
+            1 << 30,
+        );
+    });
+    carry_out("--lose-zone zone-5", &|| {
+        cluster.devnet("kill", "data-5", &[]);
+        cluster.wait_status("the node is down", LONG, |s| {
+            status::node(s, "data-5")["state"] == "down"
+        });
+    });
+    carry_out("--remove data-1/disk-2", &|| {
+        drop(cluster.run(&words("disk drain data-1/disk-2 --yes")))
+    });
+    carry_out("--move hot@cold", &|| {
+        drop(cluster.run(&words("bucket move hot --pool cold --wait")))
+    });
+}
+
+#[test]
+fn last_gateway_may_not_stop() {
+    let cluster = Cluster::up_with(&words("--metadata 1 --data 1 --scheme 1x --gateway=2"));
+    cluster.wait_answer(
+        &words("node ok-to-stop gateway-1"),
+        "the other gateway reports",
+        LONG,
+        |_| true,
+    );
+    cluster.assert_refused(&words("node ok-to-stop gateway-1 gateway-2"), 5, "unsafe");
+}
