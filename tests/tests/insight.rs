@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use wmall_proto::{ChunkId, PgId};
 use wmall_tests::reader::Reader;
 use wmall_tests::{Cluster, bytes, status, wait_until, wmall};
 
@@ -20,7 +21,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 
 fn up(options: &str) -> Cluster {
     let cluster = Cluster::up_with(&words(options));
-    cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 64"));
+    cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 128"));
     cluster.run(&words("bucket create hot"));
     cluster.run(&words("bucket create coded --pool cold"));
     cluster
@@ -46,7 +47,7 @@ fn sign_in(config: &str) -> Reader {
 fn dead_node_beside_a_drain_is_one_cause_and_undrain_fixes_it() {
     let cluster = &up("--metadata 1 --data 4 --down-grace 4s");
     put(cluster, "hot/a", &bytes(1, 1 << 20));
-    put(cluster, "coded/a", &bytes(2, 1 << 20));
+    put(cluster, "coded/a", &bytes(1, 1 << 20));
     cluster.limit_moves("metadata-1", 1);
     cluster.wait_heartbeats(1);
     cluster.run(&words("node drain data-4 --yes"));
@@ -124,6 +125,8 @@ fn accounts_are_exact_and_history_survives_the_leader() {
         s["activity"][1].is_object()
     });
 
+    // Each file also has a manifest block of 64 bytes.
+    let content = |size: usize| bytes(size as u64, size - 64);
     cluster.run(&words("bucket set hot --versioning"));
     for (name, size) in [
         ("hot/v", 1000),
@@ -133,7 +136,7 @@ fn accounts_are_exact_and_history_survives_the_leader() {
         ("coded/removed", 8000),
         ("coded/purged", 16_000),
     ] {
-        put(cluster, name, &bytes(size as u64, size));
+        put(cluster, name, &content(size));
     }
     for removal in [
         "rm coded/twin",
@@ -167,7 +170,7 @@ fn accounts_are_exact_and_history_survives_the_leader() {
         due_ms + 600_000
     );
 
-    cluster.assert_content("hot/v", &bytes(2000, 2000));
+    cluster.assert_content("hot/v", &content(2000));
     cluster.wait_status("reads and writes are charted", LONG, |s| {
         ["read", "written"]
             .iter()
@@ -176,7 +179,7 @@ fn accounts_are_exact_and_history_survives_the_leader() {
 
     let history = || cluster.json(&words("capacity history"));
     wait_until("the bucket is recorded", LONG, || {
-        items(&history()).any(|one| one["buckets"]["hot"] == 3000)
+        items(&history()).any(|one| one["buckets"]["hot"] == 3000 - 2 * 64)
     });
     let last = items(&history()).last().unwrap().clone();
     cluster.devnet("kill", &cluster.leader(), &[]);
@@ -217,20 +220,33 @@ fn wait_at_rest(cluster: &Cluster) {
     });
 }
 
+/// Returns one chunk for each of 128 placement groups, so that the groups are as even as in a large cluster.
+fn even_content(first_seed: u64) -> Vec<u8> {
+    let mut by_group = BTreeMap::new();
+    for chunk in (first_seed..).map(|seed| bytes(seed, 64 << 10)) {
+        by_group.insert(PgId::of(&ChunkId(blake3::hash(&chunk).into()), 7), chunk);
+        if by_group.len() == 128 {
+            break;
+        }
+    }
+    Vec::from_iter(by_group.into_values()).concat()
+}
+
 #[test]
 fn plans_come_true() {
-    let cluster =
-        &up("--metadata 1 --data 5 --disk-bytes 1G --down-grace 12s --condemned-grace 1s");
+    let cluster = &up(
+        "--metadata 1 --data 6 --pgs 128 --disk-bytes 1G --down-grace 12s --condemned-grace 1s",
+    );
     // A slow restart must not start repairs that no plan has predicted.
     cluster.reconfigure("metadata-1", |config| {
         drop(config.insert("suspect_after".into(), "11s".into()))
     });
-    put(cluster, "hot/a", &bytes(1, 32 << 20));
-    put(cluster, "coded/a", &bytes(2, 32 << 20));
+    put(cluster, "hot/a", &even_content(0));
+    put(cluster, "coded/a", &even_content(1 << 20));
     cluster.wait_heartbeats(1);
 
-    let backfilled = || {
-        (1..=4)
+    let backfilled = |nodes: std::ops::Range<u32>| {
+        nodes
             .map(|number| cluster.metric(&format!("data-{number}"), "wmall_backfilled_bytes_total"))
             .sum::<u64>()
     };
@@ -239,9 +255,9 @@ fn plans_come_true() {
             .as_f64()
             .unwrap()
     };
-    let carry_out = |options: &str, change: &dyn Fn()| {
+    let carry_out = |options: &str, nodes: std::ops::Range<u32>, change: &dyn Fn()| {
         let plan = cluster.json(&words(&format!("capacity plan {options}")));
-        let before = backfilled() as f64 + 1.5 * cold_bytes();
+        let before = backfilled(nodes.clone()) as f64 + 1.5 * cold_bytes();
         change();
         wait_at_rest(cluster);
 
@@ -251,7 +267,7 @@ fn plans_come_true() {
             &transfers["rebalanced_bytes"]["cold"],
             &transfers["reencoded_bytes"],
         ];
-        let moved = backfilled() as f64 + 1.5 * cold_bytes() - before;
+        let moved = backfilled(nodes) as f64 + 1.5 * cold_bytes() - before;
         assert_close(
             options,
             predicted.into_iter().filter_map(Value::as_f64).sum(),
@@ -264,24 +280,32 @@ fn plans_come_true() {
         );
     };
 
-    carry_out("--add-disks 1x1G@data-1", &|| {
+    // No slot returns to a disk that still has its pieces, which would need no copy. The range has the nodes that receive data.
+    carry_out("--remove data-6", 1..6, &|| {
+        drop(cluster.run(&words("node drain data-6 --yes")))
+    });
+    carry_out("--lose-zone zone-5", 1..5, &|| {
+        cluster.devnet("kill", "data-5", &[]);
+        cluster.wait_status("the node is down", LONG, |s| {
+            status::node(s, "data-5")["state"] == "down"
+        });
+    });
+
+    // Adding a disk restarts the node, which resets its counter.
+    cluster.reconfigure("data-1", |_| {});
+    cluster.wait_heartbeats(1);
+    carry_out("--add-disks 1x1G@data-1", 1..5, &|| {
         cluster.add_disk(
             "data-1",
             "disk-2",
             Path::new(&cluster.path("disk-2")),
             1 << 30,
         );
-    });
-    carry_out("--lose-zone zone-5", &|| {
-        cluster.devnet("kill", "data-5", &[]);
-        cluster.wait_status("the node is down", LONG, |s| {
-            status::node(s, "data-5")["state"] == "down"
+        cluster.wait_status("the disk gets slots", LONG, |s| {
+            status::node(s, "data-1")["disks"][1]["slots"].as_u64() > Some(0)
         });
     });
-    carry_out("--remove data-1/disk-2", &|| {
-        drop(cluster.run(&words("disk drain data-1/disk-2 --yes")))
-    });
-    carry_out("--move hot@cold", &|| {
+    carry_out("--move hot@cold", 1..5, &|| {
         drop(cluster.run(&words("bucket move hot --pool cold --wait")))
     });
 }

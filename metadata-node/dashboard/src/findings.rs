@@ -57,7 +57,12 @@ impl Findings<'_> {
     /// Returns a finding's translated title with its subjects. Its own description is always in English.
     fn title(one: &Diagnosed) -> Option<String> {
         let title = translation(one.finding.code)?;
-        Some(format!("{title} {}", words::list(&one.subjects)))
+        let subjects = if one.cause.is_none() {
+            &one.subjects[..]
+        } else {
+            &[]
+        };
+        Some(format!("{title} {}", words::list(subjects)))
     }
 
     fn mark_of_tree(tree: &Tree) -> Mark {

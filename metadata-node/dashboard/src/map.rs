@@ -39,7 +39,7 @@ struct Map<'a> {
 }
 
 fn bar(node: &NodeStatus, disk: &DiskStatus, ratio_ppm: u64) -> Bar {
-    let percent = (ratio_ppm / 10_000).min(100);
+    let percent = (ratio_ppm.saturating_add(5_000) / 10_000).min(100);
     let class = match CapacityLevel::of(ratio_ppm) {
         _ if node.state != NodeState::Up || disk.failed || disk.quarantined => "gone",
         _ if disk.draining => "drained",

@@ -57,15 +57,14 @@ impl Inventory {
 
     /// Returns the pools that have data once the cluster needs `more_bytes` of disk space.
     pub(crate) fn needs(&self, more_bytes: f64) -> Vec<PoolNeed> {
-        // This bound keeps the sums of an absurd growth from overflowing.
-        const MAX_BYTES: f64 = 1e17;
         let grown = self
             .pools
             .iter()
             .zip(self.growth_shares())
             .map(|(facts, share)| PoolNeed {
                 bytes: facts.bytes
-                    + (more_bytes.min(MAX_BYTES) * share / overhead(facts.pool.scheme)) as u64,
+                    + (more_bytes.min(Trend::MAX_BYTES) * share / overhead(facts.pool.scheme))
+                        as u64,
                 ..facts.need()
             });
         grown.filter(|need| need.bytes > 0).collect()

@@ -198,6 +198,11 @@ impl MirrorLag {
             lag_ms: upkeep.lag_ms(mirror),
             max_lag_ms: mirror.max_lag_ms,
         });
-        lags.collect()
+
+        // A mirror within the cluster reports for both its buckets.
+        let mut all = Vec::from_iter(lags);
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        all.dedup_by(|one, other| one.name == other.name);
+        all
     }
 }

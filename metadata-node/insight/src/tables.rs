@@ -1,6 +1,6 @@
 //! The tables and sentences that the CLI prints and the dashboard renders.
 
-use wmall_proto::capacity::CapacityLevel;
+use wmall_proto::capacity::{CapacityLevel, CapacityReport};
 use wmall_proto::insight::UsageRecord;
 use wmall_proto::pool::RETAIN_FOREVER_MS;
 
@@ -41,9 +41,11 @@ fn fill_table<'a>(
             CapacityLevel::WARNING_PPM.. => tr!("reached"),
             _ => words::day(at_ms),
         });
+        let writable =
+            (fill.ratio_ppm < CapacityReport::NO_ROOM_PPM).then(|| bytes(fill.writable_bytes));
         cells.extend([
             bytes(fill.used_bytes),
-            bytes(fill.writable_bytes),
+            or_dash(writable),
             ratio(fill.ratio_ppm),
             growth(fill.growth_per_day),
             or_dash(alarm),

@@ -68,6 +68,9 @@ pub struct Trend {
 }
 
 impl Trend {
+    /// Projected sizes stop here, so that the sums of an absurd growth do not overflow.
+    pub const MAX_BYTES: f64 = 1e17;
+
     /// Estimates the trend. Returns `None` if there are too few samples.
     pub fn of(samples: &[UsageSample], savings: &Savings) -> Option<Self> {
         let last = samples.last().filter(|_| samples.len() >= MIN_SAMPLES)?;
@@ -203,7 +206,7 @@ fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
         .pools
         .iter()
         .map(|p| PoolNeed {
-            bytes: (p.bytes as f64 * (1.0 + growth)) as u64,
+            bytes: (p.bytes as f64 * (1.0 + growth)).min(Trend::MAX_BYTES) as u64,
             ..*p
         })
         .collect();
@@ -236,7 +239,11 @@ pub fn nodes_to_add(
     if is_enough(&[]) {
         return Some(Vec::new());
     }
-    let added = added_peers(&counting, peer_bytes)?;
+
+    // A missing node is best replaced in a zone that has lost all its nodes.
+    let lacks_nodes = overall_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
+    let known = Vec::from_iter(disks.iter().filter(|disk| disk.counts || lacks_nodes));
+    let added = added_peers(&known, peer_bytes)?;
     let (mut few, mut enough) = (0, added.len());
     if !is_enough(&added) {
         return None;
@@ -260,11 +267,11 @@ pub fn nodes_to_add(
 
 /// Returns `MAX_PEERS` hypothetical nodes. Each is added to the zone with the least capacity, as an operator
 /// would do.
-fn added_peers(counting: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> {
+fn added_peers(disks: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> {
     let mut zones: BTreeMap<ZoneName, u64> = BTreeMap::new();
-    for disk in counting {
+    for disk in disks {
         let bytes = zones.entry(disk.zone.clone()).or_default();
-        *bytes = bytes.saturating_add(disk.max_bytes);
+        *bytes = bytes.saturating_add(if disk.counts { disk.max_bytes } else { 0 });
     }
     let add = |count| {
         let (zone, room) = zones.iter_mut().min_by_key(|(_, room)| **room)?;

@@ -1,3 +1,5 @@
+//! Tests of causes, remedies and progress.
+
 use wmall_proto::capacity::{CapacityLevel, CapacityReport};
 use wmall_proto::grade::Grade;
 use wmall_proto::health::Severity;

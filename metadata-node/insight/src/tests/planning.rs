@@ -1,3 +1,5 @@
+//! Tests of plans and their notation.
+
 use std::collections::BTreeMap;
 
 use wmall_placement::{Candidate, DiskFact, DiskSpace, GroupFact, SlotFact, Snapshot};
@@ -128,6 +130,10 @@ fn recommended_nodes_are_enough_and_none_is_spare() {
 fn plan_reports_too_few_nodes_and_lost_data() {
     let one = outcome(&[("lose-zone", "zone-1")]).unwrap();
     assert!(one.whole.capacity.ratio_ppm > 1_000_000);
+    assert_eq!(
+        one.parts.to_add.unwrap().zones,
+        Some([("zone-1".into(), 1)].into())
+    );
     assert_eq!(
         one.transfers.map(|all| [all.stuck_slots, all.lost_bytes]),
         Some([128, 0])

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use wmall_kv::StoreError;
 use wmall_placement::grade;
 use wmall_proto::chunk::PieceState;
-use wmall_proto::file::{Pin, TrashRecord};
+use wmall_proto::file::{FilePage, Pin, TrashRecord};
 use wmall_proto::grade::Grade;
-use wmall_proto::{BucketName, ChunkId, ObjectName, PoolId};
+use wmall_proto::pool::Bucket;
+use wmall_proto::{BucketName, ChunkId, FileId, ObjectName, PoolId};
 
 use super::places::Places;
 use super::{UnavailableDisks, object_entry};
+use crate::file_pools::pool_to_read;
 use crate::lists::StoredFile;
 use crate::txn::{Txn, decode, each};
 use crate::{State, keys};
@@ -53,10 +55,23 @@ impl State {
         let store = &*self.store;
         let txn = Txn::new(store);
         let mut grade_of = self.grader(silent)?;
-        let mut visit = |name, file: Option<StoredFile>| {
-            let Some(StoredFile { record, lists }) = file else {
+        let mut visit = |name: Option<(BucketName, ObjectName)>, id: FileId| {
+            let Some(StoredFile { mut record, lists }) = txn.get(&keys::file(&id))? else {
                 return Ok(());
             };
+
+            // A copy in another bucket's pool does not endanger this object.
+            if let Some((bucket, _)) = name.as_ref().filter(|_| record.pools.len() > 1)
+                && let Some(bucket) = txn.get::<Bucket>(&keys::bucket(bucket))?
+            {
+                let page = FilePage {
+                    id,
+                    record: record.clone(),
+                    first: 0,
+                    chunks: Vec::new(),
+                };
+                record.pools = vec![pool_to_read(&txn, &page, &bucket)?];
+            }
 
             let mut worst = None;
             for list in lists {
@@ -80,23 +95,19 @@ impl State {
                 return Ok(());
             };
             let entry = object_entry(&keys::objects(&bucket), &(key.into(), value.into()))?;
-            visit(
-                Some((bucket, entry.name)),
-                txn.get(&keys::file(&entry.record.file))?,
-            )
+            visit(Some((bucket, entry.name)), entry.record.file)
         })?;
 
         each(store, keys::TRASH, |key, value| {
             let name = keys::parse_trash(key).map(|(bucket, name, _)| (bucket, name));
-            visit(
-                name,
-                txn.get(&keys::file(&decode::<TrashRecord>(value)?.object.file))?,
-            )
+            visit(name, decode::<TrashRecord>(value)?.object.file)
         })?;
 
-        each(store, keys::FILES, |_, value| {
-            let file: StoredFile = decode(value)?;
-            visit(None, Some(file).filter(|file| file.record.pin != Pin::None))
+        each(store, keys::FILES, |key, value| match key.last_chunk() {
+            Some(id) if decode::<StoredFile>(value)?.record.pin != Pin::None => {
+                visit(None, FileId(*id))
+            }
+            _ => Ok(()),
         })
     }
 }
