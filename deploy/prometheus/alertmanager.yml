@@ -22,7 +22,10 @@ inhibit_rules:
     equal: [cluster, code]
   # A cause that pages for its consequences needs no second alert.
   - source_matchers: [alertname="WmallPromiseBroken"]
-    target_matchers: [alertname!~"WmallPromiseBroken|WmallExplained"]
+    target_matchers: [alertname!~"WmallPromiseBroken|WmallOutage|WmallExplained"]
+    equal: [cluster, code]
+  - source_matchers: [alertname="WmallOutage"]
+    target_matchers: [alertname="WmallPromiseBroken"]
     equal: [cluster, code]
   - source_matchers: [alertname="WmallExplained", code="CHAIN_STOPPED"]
     target_matchers: [alertname="WmallChainAtRisk"]

@@ -105,6 +105,17 @@ groups:
         annotations:
           summary: '`wmall health` reports the warning {{ $labels.code }}.'
           runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
+      # A failure that grows into an outage pages again, also if its first alert is silenced.
+      - alert: WmallOutage
+        expr: >
+          max by (cluster, code) (label_replace(max by (cluster, cause)
+          (wmall_health_cause{code=~"CHUNKS_UNAVAILABLE|WRITES_.*|CAPACITY_FULL|CHAIN_STOPPED|CHAIN_WAITS"}), "code", "$1", "cause", "(.+)"))
+        for: 1m
+        labels:
+          severity: error
+        annotations:
+          summary: 'Reads, writes or blocks have stopped because of {{ $labels.code }}.'
+          runbook: 'docs/runbook.md#{{ $labels.code | toLower }}'
       # Alertmanager inhibits a finding's own alert with this one. It fires only while the cause has an alert that is
       # at least as severe, so nothing is silenced without a notification.
       - alert: WmallExplained

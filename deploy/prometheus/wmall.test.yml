@@ -477,3 +477,10 @@ tests:
             exp_annotations:
               summary: WRITES_REFUSED is a consequence of NODES_DOWN.
               runbook: docs/runbook.md#nodes_down
+      - eval_time: 1m
+        alertname: WmallOutage
+        exp_alerts:
+          - exp_labels: {cluster: c, code: NODES_DOWN, severity: error}
+            exp_annotations:
+              summary: Reads, writes or blocks have stopped because of NODES_DOWN.
+              runbook: docs/runbook.md#nodes_down

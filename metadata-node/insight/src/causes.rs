@@ -42,7 +42,6 @@ pub(crate) const CAUSES: &[(Codes, Codes)] = &[
         &["CHUNKS_UNAVAILABLE", "CHUNKS_IN_DANGER"],
     ),
     (&["REPAIR_STUCK", "MOVE_STALLED"], &["TOO_FEW_NODES"]),
-    (&["WRITES_REFUSED"], &["WRITES_FENCED", "DISKS_READ_ONLY"]),
     (
         &[
             "TOO_FEW_NODES",
@@ -54,6 +53,7 @@ pub(crate) const CAUSES: &[(Codes, Codes)] = &[
         ],
         HARDWARE,
     ),
+    (&["WRITES_REFUSED"], &["WRITES_FENCED", "DISKS_READ_ONLY"]),
     (FULL, HARDWARE),
     (
         &["DISKS_READ_ONLY", "CAPACITY_AFTER_LOSS", "REPAIR_STUCK"],
@@ -63,7 +63,6 @@ pub(crate) const CAUSES: &[(Codes, Codes)] = &[
         &["ACCESS_HELD", "WRITES_WAIT", "ARCHIVE_GAP", "MIRROR_BEHIND"],
         &["DELETION_HELD"],
     ),
-    (&["WRITES_FENCED"], &["CLOCK_SKEW"]),
     (&["MEMBERS_BEHIND", "SITE_CRITICAL"], &["MEMBERS_SILENT"]),
     (&["BACKUP_STALE"], &["BACKUP_FAILED"]),
     (&["BACKUP_FAILED"], &["BACKUP_VOLUME_LOW"]),
@@ -96,18 +95,28 @@ pub(crate) fn candidates(code: &str, status: &ClusterStatus) -> Vec<&'static str
         .collect()
 }
 
-/// Whether a hardware finding takes away something that `code` is about. A dead node whose data has been rebuilt
-/// still lacks as capacity, but explains no missing piece.
-fn has_effect(cause: &str, code: &str, status: &ClusterStatus) -> bool {
-    let needs_pieces = CHUNKS.contains(&code) || code == "WRITES_REFUSED";
+/// Returns the number of slots on the disks that a hardware finding has taken away, or `None` if it has taken none.
+fn slots_away(cause: &str, status: &ClusterStatus) -> Option<u64> {
     let is_away =
         |node: &NodeStatus| cause != "NODES_IN_MAINTENANCE" || node.state != NodeState::Up;
+    let away = disks(status).filter(|(node, disk)| concerns(cause, node, disk) && is_away(node));
+    away.map(|(_, disk)| disk.slots).reduce(u64::saturating_add)
+}
 
-    disks(status).any(|(node, disk)| {
-        concerns(cause, node, disk)
-            && is_away(node)
-            && (!needs_pieces || disk.slots > 0 || status.repair.moving > 0)
-    })
+/// Whether a hardware finding takes away something that `code` is about. A disk without slots is still missing as
+/// capacity. It explains missing pieces only while slots move and no other hardware has failed.
+fn has_effect(cause: &str, code: &str, status: &ClusterStatus) -> bool {
+    let failures = || {
+        HARDWARE
+            .iter()
+            .filter_map(|other| slots_away(other, status))
+            .count()
+    };
+    match slots_away(cause, status) {
+        Some(0) if CHUNKS.contains(&code) => status.repair.moving > 0 && failures() == 1,
+        Some(0) => code != "WRITES_REFUSED",
+        slots => slots.is_some(),
+    }
 }
 
 fn is_as_full_with_all_disks(status: &ClusterStatus) -> bool {

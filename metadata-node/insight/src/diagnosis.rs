@@ -90,8 +90,8 @@ pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
     let mut trees = Vec::new();
     for root in all.iter().filter(|one| one.cause.is_none()) {
         let consequences = descendants(&all, root.finding.code, 1);
-        let codes = Vec::from_iter(consequences.iter().map(|one| one.finding.code));
-        let remedies = remedies(survey, &root.finding, &root.subjects, &codes);
+        let effects = Vec::from_iter(consequences.iter().map(|one| &one.finding));
+        let remedies = remedies(survey, &root.finding, &root.subjects, &effects);
         trees.push(Tree {
             root: Diagnosed {
                 remedies,

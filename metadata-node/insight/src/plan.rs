@@ -186,25 +186,31 @@ impl Draft {
                 .and_modify(|fact| fact.state = DiskState::Down);
         }
 
-        for group in &mut self.snapshot.groups {
+        let Snapshot { disks, groups, .. } = &mut self.snapshot;
+        let is_gone = |disk: &DiskId| {
+            disks
+                .get(disk)
+                .is_none_or(|fact| fact.state == DiskState::Down)
+        };
+        for group in groups.iter_mut().filter(|_| !lost.is_empty()) {
+            // A node that is only suspect is expected back.
+            let mut left = 0;
             for slot in &mut group.slots {
-                let holders = if slot.arriving {
-                    &slot.sources[..]
-                } else {
+                let has_arrived = !slot.arriving || slot.sources.is_empty();
+                let holders = if has_arrived {
                     std::slice::from_ref(&slot.disk)
+                } else {
+                    &slot.sources
                 };
-                if holders.iter().all(|disk| lost.contains(disk)) {
+                if slot.piece == PieceState::Missing || holders.iter().all(is_gone) {
                     slot.piece = PieceState::Missing;
+                } else {
+                    slot.piece = PieceState::Live;
+                    left += 1;
                 }
             }
-            if !lost.is_empty()
-                && group
-                    .slots
-                    .iter()
-                    .filter(|slot| slot.piece == PieceState::Live)
-                    .count()
-                    < group.needed
-            {
+
+            if left < group.needed {
                 self.transfers.lost_bytes += group.slot_bytes * group.needed as u64;
             }
         }
@@ -323,6 +329,20 @@ impl Draft {
         if rates.is_empty() {
             return Ok(());
         }
+
+        // Below feature level 8, only the growth of the whole cluster is known.
+        let shares = self.inventory.growth_shares();
+        let per_day = self
+            .inventory
+            .trend
+            .as_ref()
+            .map(|trend| trend.net_per_day());
+        for (facts, share) in self.inventory.pools.iter_mut().zip(shares) {
+            let estimate =
+                per_day.map(|bytes| (bytes * share / overhead(facts.pool.scheme)) as i64);
+            facts.growth_per_day = facts.growth_per_day.or(estimate);
+        }
+
         for rate in rates {
             self.pool(rate.pool.as_ref())?.growth_per_day =
                 Some(i64::try_from(rate.per_day).unwrap_or(i64::MAX));
@@ -338,9 +358,38 @@ impl Draft {
     }
 
     /// Lets the planner make all its moves. `before` has the disks' loads in the real cluster.
-    fn rebalance(&mut self, before: &BTreeMap<DiskId, u64>) {
+    fn rebalance(
+        &mut self,
+        before: &BTreeMap<DiskId, u64>,
+        has_time: &dyn Fn() -> bool,
+    ) -> Result<(), RpcError> {
         let mut settled = self.snapshot.clone();
-        self.transfers.stuck_slots = settle(&mut settled);
+        for fact in settled
+            .disks
+            .values_mut()
+            .filter(|fact| fact.state == DiskState::Suspect)
+        {
+            fact.state = DiskState::Up;
+        }
+
+        // The buckets' moves have changed the disks' free space.
+        for (id, load) in loads(&settled) {
+            if let Some((fact, disk)) = settled
+                .disks
+                .get_mut(&id)
+                .zip(self.inventory.disks.get(&id))
+                && load != before[&id]
+            {
+                let used = disk
+                    .used_bytes
+                    .saturating_add(load)
+                    .saturating_sub(before[&id]);
+                [fact.free_bytes, fact.last_bytes] = DiskFact::headroom(disk.room(), used);
+            }
+        }
+
+        let too_slow = || out_of_bounds("the plan has too many changes to be computed in time");
+        self.transfers.stuck_slots = settle(&mut settled, has_time).ok_or_else(too_slow)?;
 
         for facts in &mut self.inventory.pools {
             let groups = self.snapshot.groups.iter().zip(&settled.groups);
@@ -376,6 +425,7 @@ impl Draft {
                 0
             };
         }
+        Ok(())
     }
 }
 
@@ -385,6 +435,7 @@ pub fn plan(
     snapshot: Snapshot,
     scenario: &Scenario,
     moves: &[MeasuredMove],
+    has_time: &dyn Fn() -> bool,
 ) -> Result<PlanOutcome, RpcError> {
     let now_ms = inventory.now_ms;
     let until_ms = match scenario.until {
@@ -406,7 +457,7 @@ pub fn plan(
     moves.iter().try_for_each(|one| draft.move_bucket(one))?;
     draft.take_away(scenario)?;
     draft.grow(&scenario.grow)?;
-    draft.rebalance(&before);
+    draft.rebalance(&before, has_time)?;
 
     let inventory = &draft.inventory;
     let disks = inventory.spaces();

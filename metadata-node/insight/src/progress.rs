@@ -35,15 +35,16 @@ pub enum Recovery {
 }
 
 impl Recovery {
-    pub fn of(Survey { status, work, .. }: &Survey) -> Self {
+    pub fn of(survey @ Survey { status, work, .. }: &Survey) -> Self {
         let repair = &status.repair;
         let is_away = disks(status).any(|(node, disk)| {
             disk.slots > 0 && (node.state != NodeState::Up || disk.failed || disk.quarantined)
         });
         let is_fetching = disks(status).any(|(_, disk)| disk.dirty_groups + disk.tickets > 0);
         let is_idle = !is_away && !is_fetching && repair.moving + repair.waiting == 0;
+        let is_stuck = repair.stuck > 0 && repair.moving + repair.waiting == 0;
         let cannot_rebuild =
-            status.deletion_held || status.chunks.unavailable > 0 || would_lack_nodes(status);
+            status.deletion_held || status.chunks.unavailable > 0 || would_lack_nodes(survey);
 
         if status.chunks.stable == status.chunks.total() {
             return Self::Complete;
@@ -51,7 +52,7 @@ impl Recovery {
         if is_idle
             || status.chunks.lost > 0
             || repair.halted.is_some()
-            || is_away && (repair.stuck > 0 || cannot_rebuild)
+            || is_away && (is_stuck || cannot_rebuild)
         {
             return Self::Blocked;
         }

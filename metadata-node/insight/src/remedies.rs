@@ -76,7 +76,7 @@ fn undrains(status: &ClusterStatus) -> Vec<Remedy> {
 }
 
 /// Whether repair would find too few nodes if the unresponsive ones stayed away.
-pub(crate) fn would_lack_nodes(status: &ClusterStatus) -> bool {
+pub(crate) fn would_lack_nodes(Survey { status, work, .. }: &Survey) -> bool {
     let is_in_service = |node: &&NodeStatus| {
         node.state == NodeState::Up
             && node
@@ -85,7 +85,10 @@ pub(crate) fn would_lack_nodes(status: &ClusterStatus) -> bool {
                 .any(|disk| is_sound(disk) && !disk.draining)
     };
     let nodes = status.nodes.iter().filter(is_in_service).count();
-    status.pools.iter().any(|pool| pool.scheme.width() > nodes)
+    status
+        .pools
+        .iter()
+        .any(|pool| pool.scheme.width() > nodes && !work.empty_pools.contains(&pool.id))
 }
 
 /// Returns the zones of several nodes of which none responds.
@@ -242,13 +245,13 @@ pub(crate) fn remedies(
     survey: &Survey,
     cause: &Finding,
     subjects: &[String],
-    consequences: &[&str],
+    consequences: &[&Finding],
 ) -> Vec<Remedy> {
     let status = &survey.status;
     let has = |codes: &[&str]| {
         codes
             .iter()
-            .any(|code| cause.code == *code || consequences.contains(code))
+            .any(|code| cause.code == *code || consequences.iter().any(|one| one.code == *code))
     };
     let is_full = has(&["CAPACITY_FULL", "CAPACITY_DANGER", "CAPACITY_WARNING"]);
     let needs_space = is_full
@@ -258,7 +261,7 @@ pub(crate) fn remedies(
             "CAPACITY_SOON",
             "CAPACITY_AFTER_LOSS",
         ])
-        || has(&["NODES_DOWN", "DISKS_FAILED", "DISKS_QUARANTINED"]) && would_lack_nodes(status);
+        || has(&["NODES_DOWN", "DISKS_FAILED", "DISKS_QUARANTINED"]) && would_lack_nodes(survey);
 
     let mut steps = if needs_space {
         undrains(status)
@@ -283,5 +286,18 @@ pub(crate) fn remedies(
     if steps.is_empty() {
         steps.push(general_advice(cause));
     }
+
+    // These add a step or a warning that no remedy of their causes has.
+    const OWN_ADVICE: [&str; 5] = [
+        "WRITES_WAIT",
+        "ARCHIVE_GAP",
+        "CHAIN_WAITS",
+        "CHAIN_AT_RISK",
+        "CHAIN_STOPPED",
+    ];
+    let with_advice = consequences
+        .iter()
+        .filter(|one| OWN_ADVICE.contains(&one.code));
+    steps.extend(with_advice.map(|one| general_advice(one)));
     steps
 }

@@ -191,7 +191,7 @@ impl Volume {
             used_bytes: self.used,
             writable_bytes: self.room.saturating_sub(self.used),
             ratio_ppm: to_ppm(self.used, self.room),
-            growth_per_day: trend.map(|trend| (trend.per_day * self.share) as i64),
+            growth_per_day: trend.map(|trend| (trend.net_per_day() * self.share) as i64),
             alarm_ms: alarm_in_ms.map(|ms| inventory.now_ms + ms),
         }
     }

@@ -101,6 +101,7 @@ pub struct Work {
     pub activity: Vec<Activity>,
     /// The estimated size of the pieces that readable chunks lack.
     pub missing_bytes: u64,
+    pub empty_pools: Vec<wmall_proto::PoolId>,
     /// How long a node is unresponsive before its data is rebuilt.
     pub repair_delay_ms: Option<u64>,
     /// The unfinished jobs. Empty for a user.

@@ -62,7 +62,7 @@ pub struct Trend {
     samples: u32,
     span_ms: u64,
     /// The median, in bytes per day and before the savings.
-    pub per_day: f64,
+    per_day: f64,
     per_day_p90: f64,
     savings: Savings,
 }
@@ -86,6 +86,16 @@ impl Trend {
             per_day_p90: p90 * DAY as f64,
             savings: savings.clone(),
         })
+    }
+
+    /// Returns the mean daily growth of the next 30 days, after the savings.
+    pub fn net_per_day(&self) -> f64 {
+        self.savings
+            .daily_growth(self.per_day, self.span_ms)
+            .skip(1)
+            .take(30)
+            .sum::<f64>()
+            / 30.0
     }
 
     /// Adds a constant growth.

@@ -75,12 +75,13 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
             .len();
     }
 
-    let stuck = settle(&mut drafted);
+    let stuck = settle(&mut drafted, &|| true).unwrap_or_default();
     compare(snapshot, &drafted, stuck)
 }
 
-/// Makes all the planner's moves at once, and returns the number of stuck slots. Internal and unstable.
-pub fn settle(drafted: &mut Snapshot) -> u64 {
+/// Makes all the planner's moves at once, and returns the number of stuck slots, unless time runs out.
+/// Internal and unstable.
+pub fn settle(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64> {
     let all = Budget::ALL;
     let policy = Policy {
         together_ms: 0,
@@ -88,6 +89,7 @@ pub fn settle(drafted: &mut Snapshot) -> u64 {
     };
     let mut stuck = 0;
     for _ in 0..MAX_PLANS {
+        has_time().then_some(())?;
         let plan = plan_repairs(drafted, &policy, &all);
         stuck = plan.stuck.values().sum();
         if plan.moves.is_empty() {
@@ -104,7 +106,7 @@ pub fn settle(drafted: &mut Snapshot) -> u64 {
             arrive(&mut drafted.disks, group, planned);
         }
     }
-    stuck
+    Some(stuck)
 }
 
 /// Applies a move as if it had completed, and updates the free space of both disks.

@@ -123,7 +123,18 @@ impl InsightSource {
                 .grades_and_margins(&source.silent(Instant::now()))
         };
         let (grades, margins) = self.caches.grades.get(grading).unwrap_or_default();
+        let (_, counters) = self.status.state.counters();
+        let is_empty = |id: &_| counters.pools.get(id).is_none_or(|pool| pool.chunks == 0);
         let mut work = Work {
+            empty_pools: self
+                .status
+                .state
+                .topology()
+                .pools
+                .keys()
+                .copied()
+                .filter(is_empty)
+                .collect(),
             activity: self.activity.rounds(),
             missing_bytes: self.missing_bytes(&margins),
             repair_delay_ms: Some(self.repair_delay_ms),

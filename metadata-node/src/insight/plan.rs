@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::TryLockError;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use wmall_insight::plan::{self, MeasuredMove, PlanOutcome};
 use wmall_insight::scenario::{BucketMove, Scenario};
@@ -15,6 +15,7 @@ use super::InsightSource;
 
 /// The pages of 1,000 objects that a plan scans. A larger bucket is taken to be wholly in its own pool.
 const MAX_PAGES: usize = 200;
+const MAX_TIME: Duration = Duration::from_secs(50);
 
 impl InsightSource {
     fn measure(
@@ -94,6 +95,7 @@ impl InsightSource {
             );
         }
 
+        let deadline = Instant::now() + MAX_TIME;
         let mut moves = Vec::new();
         for one in &scenario.moves {
             moves.push(
@@ -112,6 +114,7 @@ impl InsightSource {
             self.status.repairer.snapshot(&topology, Instant::now()),
             &scenario,
             &moves,
+            &|| Instant::now() < deadline,
         )
     }
 }

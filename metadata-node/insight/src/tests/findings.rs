@@ -160,6 +160,10 @@ fn dead_node_hides_no_unrelated_finding() {
     let mut rebuilt = one_node_away(NodeState::Down);
     rebuilt.status.nodes[0].disks[0].slots = 0;
     assert!(roots(&rebuilt).contains(&"CHUNKS_DEGRADED"));
+
+    rebuilt.status.nodes[1].disks[0].failed = true;
+    rebuilt.status.repair.moving = 1;
+    assert_eq!(roots(&rebuilt), ["DISKS_FAILED", "NODES_DOWN"]);
 }
 
 #[test]

@@ -20,8 +20,8 @@ fn scenario(options: &[(&str, &str)]) -> Result<Scenario, String> {
     Ok(scenario)
 }
 
-/// Plans for three zones of one node each. The nodes have 1000, 1000 and 2000 GiB, and each holds 512 GiB.
-fn outcome(options: &[(&str, &str)]) -> Result<PlanOutcome, RpcError> {
+/// Three zones of one node each. The nodes have 1000, 1000 and 2000 GiB, and each holds 512 GiB.
+fn cluster() -> (Inventory, Snapshot) {
     let pool = Pool {
         id: PoolId(1),
         name: "3x".parse().unwrap(),
@@ -81,9 +81,14 @@ fn outcome(options: &[(&str, &str)]) -> Result<PlanOutcome, RpcError> {
     };
     snapshot.groups = (0..128).map(group).collect();
 
+    (inventory, snapshot)
+}
+
+fn outcome(options: &[(&str, &str)]) -> Result<PlanOutcome, RpcError> {
+    let (inventory, snapshot) = cluster();
     let scenario = scenario(options).unwrap();
     check(&scenario)?;
-    plan(inventory, snapshot, &scenario, &[])
+    plan(inventory, snapshot, &scenario, &[], &|| true)
 }
 
 #[test]
@@ -186,4 +191,32 @@ fn typed_variations_mean_the_same() {
     ] {
         assert!(scenario(&[ambiguous]).is_err(), "{ambiguous:?}");
     }
+}
+
+#[test]
+fn pieces_on_a_restarting_node_are_not_lost() {
+    let (inventory, mut snapshot) = cluster();
+    snapshot.disks.get_mut(&DiskId(3)).unwrap().state = wmall_placement::DiskState::Suspect;
+    snapshot
+        .groups
+        .iter_mut()
+        .for_each(|group| group.slots[2].piece = PieceState::Suspect);
+
+    let changes = scenario(&[("lose", "data-1, data-2")]).unwrap();
+    let outcome = plan(inventory, snapshot, &changes, &[], &|| true).unwrap();
+    assert_eq!(outcome.transfers.unwrap().lost_bytes, 0);
+}
+
+#[test]
+fn assumed_growth_adds_to_that_of_other_pools() {
+    let (mut inventory, snapshot) = cluster();
+    inventory.trend.get_or_insert_default().raise(3000.0);
+    let mut cold = inventory.pools[0].clone();
+    cold.pool.name = "cold".parse().unwrap();
+    cold.bytes = 0;
+    inventory.pools.push(cold);
+
+    let changes = scenario(&[("grow", "10@cold")]).unwrap();
+    let outcome = plan(inventory, snapshot, &changes, &[], &|| true).unwrap();
+    assert_eq!(outcome.whole.forecast.unwrap().growth_per_day, 3030);
 }

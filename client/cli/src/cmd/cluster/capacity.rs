@@ -128,7 +128,8 @@ async fn plan(context: &Context, store: &Client, changes: ScenarioArgs) -> Resul
 async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> Result<(), Failure> {
     let mut status = store.status().await?;
     let mut harms = Vec::new();
-    let parts = if changes == ScenarioArgs::default() {
+    let is_plain = changes == ScenarioArgs::default();
+    let parts = if is_plain {
         usage(store).await?.parts
     } else {
         let outcome = changes.evaluate(store).await?;
@@ -153,7 +154,7 @@ async fn forecast(context: &Context, store: &Client, changes: ScenarioArgs) -> R
             .map(|chain| chain.describe(status.now_ms))
             .unwrap_or_default()
         + &describe_parts(&parts);
-    let is_known = status.forecast.is_some() || chain.is_some();
+    let is_known = status.forecast.is_some() || chain.is_some() || !is_plain;
     let shown = is_known.then_some(WithChain {
         forecast: status.forecast,
         parts,
