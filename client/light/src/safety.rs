@@ -19,6 +19,14 @@ pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
         })
     };
     let is_named = |status: &StatusView| names.contains(&status.name.as_str());
+
+    // The connections to a killed validator last for some seconds, so a silent address counts as a lost seat.
+    let known = answers
+        .iter()
+        .filter(|(_, status)| !status.as_ref().is_ok_and(|status| status.seat.is_none()));
+    let unlisted = size.saturating_sub(known.count() as u64);
+    let count = count.min(seated().count() as u64 + unlisted);
+
     // A validator that has just restarted is connected, but cannot vote until it has caught up.
     let left =
         count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);

@@ -394,3 +394,12 @@ fn a_cut_off_or_lagging_validator_does_not_count_as_voting() {
         assert_eq!(harm_of_stop(&answers, &["validator-1"]), None);
     }
 }
+
+#[test]
+fn killed_validator_counts_before_its_connections_end() {
+    let mut answers = four(|_, _| {});
+    assert_eq!(harm_of_stop(&answers[1..], &["validator-2"]), None);
+
+    answers[0].1 = Err(ChainError::Unreachable("killed".into()));
+    assert!(harm_of_stop(&answers, &["validator-2"]).is_some());
+}

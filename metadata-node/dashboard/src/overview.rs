@@ -66,6 +66,17 @@ struct Sections<'a> {
     events: &'a [Event],
 }
 
+impl Sections<'_> {
+    fn describe(&self, event: &Event) -> String {
+        words::event(&event.what, |id| {
+            self.head.status.nodes.iter().find_map(|node| {
+                let disk = node.disks.iter().find(|disk| disk.id == id)?;
+                Some(format!("{}/{}", node.name, disk.name))
+            })
+        })
+    }
+}
+
 #[derive(Template)]
 #[template(path = "overview.html")]
 struct Page<'a> {

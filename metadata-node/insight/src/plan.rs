@@ -32,6 +32,8 @@ pub struct Transfers {
     pub stuck_slots: u64,
     /// Bytes of content that would have too few pieces left.
     pub lost_bytes: u64,
+    /// The zones that the plan would create.
+    pub new_zones: BTreeSet<ZoneName>,
     /// The capacity of each kind of new disk in bytes, and the `weight` that the plan assumes for it.
     pub weights: BTreeSet<(u64, u32)>,
 }
@@ -221,6 +223,14 @@ impl Draft {
     fn add(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
         let mut new: Vec<(NodeName, ZoneName, u64)> = Vec::new();
         for nodes in &scenario.add {
+            if self
+                .inventory
+                .disks
+                .values()
+                .all(|disk| disk.zone != nodes.place)
+            {
+                self.transfers.new_zones.insert(nodes.place.clone());
+            }
             for _ in 0..nodes.count {
                 let name = NodeName::new(format!("planned-{}", new.len() + 1))
                     .map_err(RpcError::internal)?;

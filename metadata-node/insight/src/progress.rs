@@ -131,6 +131,16 @@ fn obstacle(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<St
             .moves
             .iter()
             .find(|stored| stored.job.number == view.job.number)?;
+        let pool = &stored.request.to.pool;
+        if status
+            .writes
+            .refusing
+            .iter()
+            .any(|refusing| refusing.pool == *pool)
+        {
+            return Some(tr!("pool {} has too few writable disks", pool));
+        }
+
         let (_, why) = upkeep
             .stalled
             .iter()

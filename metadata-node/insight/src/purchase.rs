@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use wmall_placement::{DiskSpace, median_node_bytes, nodes_to_add};
+use wmall_placement::{DiskSpace, PoolNeed, median_node_bytes, nodes_to_add, usable_bytes};
 
 use crate::inventory::{DAY_MS, Inventory};
 use crate::{tr, words};
@@ -45,15 +45,25 @@ impl Purchase {
             .as_ref()
             .map(|trend| trend.peak_growth(until_ms.saturating_sub(inventory.now_ms)));
 
+        // An empty pool needs no space yet, but it needs enough nodes.
+        let mut needs = inventory.needs(growth.unwrap_or(0.0));
+        let unfit = inventory
+            .pools
+            .iter()
+            .filter(|facts| usable_bytes(&disks, facts.pool.scheme) == 0);
+        needs.extend(unfit.map(|facts| PoolNeed {
+            bytes: 1,
+            ..facts.need()
+        }));
+
         let room = node_bytes - reserved_bytes(&disks, node_bytes);
-        let zones =
-            nodes_to_add(&disks, &inventory.needs(growth.unwrap_or(0.0)), room).map(|nodes| {
-                let mut counts = BTreeMap::new();
-                for zone in nodes {
-                    *counts.entry(zone.to_string()).or_default() += 1;
-                }
-                counts
-            });
+        let zones = nodes_to_add(&disks, &needs, room).map(|nodes| {
+            let mut counts = BTreeMap::new();
+            for zone in nodes {
+                *counts.entry(zone.to_string()).or_default() += 1;
+            }
+            counts
+        });
 
         Some(Self {
             until_ms: growth.and(Some(until_ms)),

@@ -113,8 +113,12 @@ impl FromStr for Horizon {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
+        // `6m` would be six minutes.
         let has_unit = text.ends_with(char::is_alphabetic);
-        let after = parse_ms(text).ok().filter(|_| has_unit).map(Self::After);
+        let after = parse_ms(text)
+            .ok()
+            .filter(|ms| has_unit && *ms >= crate::inventory::DAY_MS)
+            .map(Self::After);
 
         end_of_day(text).map(Self::At).or(after).ok_or_else(|| {
             tr!(

@@ -111,7 +111,7 @@ pub fn accounts(all: &[ByteAccount]) -> Table {
             ByteKind::Removed => (tr!("removed, can be undeleted"), by_timer),
             ByteKind::Staged => (tr!("staged by unfinished uploads"), by_timer),
             ByteKind::AwaitingDeletion => (tr!("awaiting deletion"), by_timer),
-            ByteKind::Unlisted => (tr!("uncommitted or deleted pieces"), by_timer),
+            ByteKind::Unlisted => (tr!("unlisted: uncommitted or deleted"), by_timer),
             ByteKind::AwaitingCompaction => (
                 tr!("awaiting compaction"),
                 tr!("when half of a segment is dead, or a tenth at the alarm"),
@@ -142,6 +142,7 @@ fn rules_of(bucket: &BucketUsage) -> String {
         RETAIN_FOREVER_MS => Some(tr!("retain forever")),
         ms => Some(tr!("retain {}", span(ms))),
     };
+    let versioning = bucket.is_versioned.then(|| tr!("versioned"));
     let undelete = tr!("undelete {}", span(bucket.rules.undelete_ms));
     let lifecycle = bucket.lifecycle.iter().map(|rule| {
         let prefix = rule.prefix.escape_debug();
@@ -155,7 +156,11 @@ fn rules_of(bucket: &BucketUsage) -> String {
     });
 
     words::list(&Vec::from_iter(
-        retention.into_iter().chain([undelete]).chain(lifecycle),
+        versioning
+            .into_iter()
+            .chain(retention)
+            .chain([undelete])
+            .chain(lifecycle),
     ))
 }
 
@@ -286,6 +291,12 @@ pub fn effects(transfers: &Transfers) -> Vec<String> {
         all.push(tr!("No data would move."));
     }
 
+    all.extend(
+        transfers
+            .new_zones
+            .iter()
+            .map(|zone| tr!("The zone {} would be new.", zone)),
+    );
     all.extend(transfers.weights.iter().map(|(size, weight)| {
         tr!(
             "Give each new disk of {} the weight {}.",

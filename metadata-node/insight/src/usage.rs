@@ -121,6 +121,8 @@ pub struct BucketUsage {
     pub used_bytes: u64,
     /// Its quotas, retention and undelete period.
     pub rules: BucketRules,
+    /// Whether it keeps old versions.
+    pub is_versioned: bool,
     /// Its enabled lifecycle rules. `wmall bucket lifecycle ls` has their filters.
     pub lifecycle: Vec<RuleSummary>,
     /// Median growth in bytes per day. Null until there are enough samples.
@@ -138,6 +140,7 @@ impl BucketUsage {
             objects: bucket.objects,
             used_bytes: bucket.all_bytes(),
             rules: bucket.rules,
+            is_versioned: false,
             lifecycle: Vec::new(),
             growth_per_day: None,
             mirror_lag_ms: None,

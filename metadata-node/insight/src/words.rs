@@ -1,7 +1,9 @@
 //! Formats numbers, times and lists for display.
 
 pub use wmall_pages::show_time as at;
+use wmall_proto::DiskId;
 use wmall_proto::capacity::CapacityReport;
+use wmall_proto::event::EventKind;
 
 use crate::language::word;
 use crate::tr;
@@ -59,4 +61,23 @@ pub fn list(names: &[String]) -> String {
         Some((first, rest @ [_, ..])) => tr!("{} and {} more", first.join(", "), rest.len()),
         _ => names.join(", "),
     }
+}
+
+/// Describes an event. If `name_of` knows its disk, that name replaces the disk's id.
+pub fn event(kind: &EventKind, name_of: impl Fn(DiskId) -> Option<String>) -> String {
+    let text = kind.to_string();
+    let (EventKind::DiskDown { disk }
+    | EventKind::DiskBack { disk }
+    | EventKind::DiskCopied { disk }
+    | EventKind::DiskUnvouched { disk, .. }
+    | EventKind::DiskQuarantined { disk, .. }
+    | EventKind::MovesArrived { disk, .. }
+    | EventKind::PiecesBad { disk, .. }) = kind
+    else {
+        return text;
+    };
+
+    name_of(*disk)
+        .map(|name| text.replacen(&disk.to_string(), &name, 1))
+        .unwrap_or(text)
 }

@@ -17,6 +17,7 @@ use wmall_placement::Trend;
 use wmall_proto::grade::{Grade, GradeCounts};
 use wmall_proto::insight::{InsightQuery, KeptChunks};
 use wmall_proto::pool::Bucket;
+use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_proto::{Role, RpcError, Topology};
 use wmall_state::Margins;
@@ -282,7 +283,12 @@ impl InsightSource {
                 .mirrors
                 .iter()
                 .filter(|mirror| mirror.bucket == bucket.name);
+            let versioning = self
+                .status
+                .state
+                .query(&Query::Versioning(bucket.name.clone()), &Default::default());
             BucketUsage {
+                is_versioned: matches!(versioning, Ok(QueryReply::Versioning(state)) if state.is_enabled()),
                 lifecycle: rules.map(Into::into).collect(),
                 growth_per_day: history.buckets.get(bucket.name.as_str()).copied(),
                 mirror_lag_ms: mirrors.map(|mirror| upkeep.lag_ms(mirror)).max(),

@@ -186,6 +186,7 @@ fn typed_variations_mean_the_same() {
     for ambiguous in [
         ("until", "01/06/30"),
         ("until", "2030"),
+        ("until", "6m"),
         ("node-size", "1,5T"),
         ("grow", "1,5T@3x"),
     ] {

@@ -110,12 +110,15 @@ async fn plan(context: &Context, store: &Client, changes: ScenarioArgs) -> Resul
     let now = store.status().await?;
 
     context.format.print(&outcome, |outcome| {
-        let transfers = outcome
+        let harms = outcome
             .transfers
             .iter()
-            .flat_map(|all| [tables::harms(all), tables::effects(all)].concat());
+            .flat_map(tables::harms)
+            .map(|harm| format!("warning: {harm}\n"));
+        let transfers = outcome.transfers.iter().flat_map(tables::effects);
         format!(
-            "current ratio {}; with the planned changes:\n{}\n\n{}{}\n\n{}",
+            "{}current ratio {}; with the planned changes:\n{}\n\n{}{}\n\n{}",
+            String::from_iter(harms),
             ratio(now.capacity.ratio_ppm),
             describe(&outcome.whole.capacity),
             Vec::from_iter(transfers).join("\n"),

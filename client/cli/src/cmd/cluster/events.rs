@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use wmall_client::{Client, ClientError};
+use wmall_proto::Topology;
 use wmall_proto::event::Event;
 
 use crate::cmd::context::Context;
@@ -31,6 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Prints the most recent events, or those from `--first` onwards. With `--follow`, then polls for new ones.
 pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), Failure> {
     let (store, limit) = (context.connect().await?, args.limit as usize);
+    let map = store.topology();
     let Some(first) = args.first else {
         let Latest {
             lines,
@@ -38,11 +40,11 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
             next,
         } = latest(&store, limit).await?;
         if args.follow {
-            show(context, &lines)?;
+            show(context, &store.topology(), &lines)?;
             return follow(context, &store, next).await;
         }
         store.close().await;
-        list(context, &lines)?;
+        list(context, &map, &lines)?;
         if earlier {
             eprintln!(
                 "there are earlier events; raise --limit, or start from the oldest with --first 1"
@@ -63,7 +65,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     store.close().await;
     more |= lines.len() > limit;
     lines.truncate(limit);
-    list(context, &lines)?;
+    list(context, &map, &lines)?;
     if let Some(last) = lines.last().filter(|_| more) {
         let next = last.number + 1;
         eprintln!("there are more events; continue with --first {next}, or raise --limit");
@@ -104,7 +106,7 @@ pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, Client
 async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), Failure> {
     loop {
         let (lines, more) = store.events(next, PAGE).await?;
-        show(context, &lines)?;
+        show(context, &store.topology(), &lines)?;
         next = lines.last().map_or(next, |e| e.number + 1);
         if !more {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -112,28 +114,33 @@ async fn follow(context: &Context, store: &Client, mut next: u64) -> Result<(), 
     }
 }
 
-fn list(context: &Context, lines: &[Event]) -> Result<(), Failure> {
+fn list(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
     let rows = |all: &&[Event]| {
         table(
             &["no", "time", "kind", "what"],
-            all.iter().map(|e| row(e).to_vec()),
+            all.iter().map(|e| row(map, e).to_vec()),
         )
     };
     context.format.print(&lines, rows)
 }
 
-fn show(context: &Context, lines: &[Event]) -> Result<(), Failure> {
+fn show(context: &Context, map: &Topology, lines: &[Event]) -> Result<(), Failure> {
     lines.iter().try_for_each(|event| match context.format {
-        Format::Table => line(&row(event).join("  ")),
+        Format::Table => line(&row(map, event).join("  ")),
         format => format.print(event, |_| String::new()),
     })
 }
 
-fn row(event: &Event) -> [String; 4] {
+fn row(map: &Topology, event: &Event) -> [String; 4] {
+    let name_of = |id| {
+        map.disks
+            .get(&id)
+            .map(|disk| format!("{}/{}", disk.node, disk.name))
+    };
     [
         event.number.to_string(),
         time(event.at_ms),
         event.what.as_str().to_string(),
-        event.what.to_string(),
+        wmall_insight::words::event(&event.what, name_of),
     ]
 }

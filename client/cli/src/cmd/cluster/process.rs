@@ -110,7 +110,12 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
         } else {
             "\nthe chain can continue without these validators and followers"
         };
-        format!("chunks now:       {now}\nduring the stop:  {without}{chain}")
+        let verdict = if view.harm().is_none() {
+            "\nok to stop"
+        } else {
+            ""
+        };
+        format!("chunks now:       {now}\nduring the stop:  {without}{chain}{verdict}")
     })?;
     let hint = "wait until repairs have finished (`wmall status`), or stop fewer nodes at a time";
     view.harm()

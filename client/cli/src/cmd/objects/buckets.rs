@@ -304,15 +304,23 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                      partly_public,
                      versioning,
                  }| {
-                    let of = |used: String, quota: Option<String>| match quota {
+                    let of = |used: String, charged: String, quota: Option<String>| match quota {
+                        Some(quota) if charged != used => {
+                            format!("{used} (quota: {charged} of {quota})")
+                        }
                         Some(quota) => format!("{used} of {quota}"),
                         None => used,
                     };
                     let objects = of(
                         b.objects.to_string(),
+                        (b.objects + b.trash).to_string(),
                         b.rules.max_objects.map(|n| n.to_string()),
                     );
-                    let size = of(bytes(b.bytes), b.rules.max_bytes.map(bytes));
+                    let size = of(
+                        bytes(b.bytes),
+                        bytes(b.all_bytes()),
+                        b.rules.max_bytes.map(bytes),
+                    );
                     let (retain, undelete) =
                         (span(b.rules.retention_ms), span(b.rules.undelete_ms));
                     let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
