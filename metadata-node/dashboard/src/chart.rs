@@ -8,6 +8,7 @@ use crate::{render, tr, words};
 const DAY_MS: u64 = 86_400_000;
 /// The most that the chart shows on either side of now.
 const SPAN_MS: u64 = 90 * DAY_MS;
+const MIN_SPAN_MS: u64 = 300_000;
 
 /// Coordinates are percentages of the chart's size. The SVG clips what lies outside.
 #[derive(Template)]
@@ -34,7 +35,7 @@ pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
     let past_ms = history
         .first()
         .map_or(0, |(at_ms, _)| now_ms.saturating_sub(*at_ms))
-        .clamp(DAY_MS, SPAN_MS);
+        .clamp(MIN_SPAN_MS, SPAN_MS);
     let past = history.iter().filter_map(|(at_ms, ppm)| {
         let age_ms = now_ms
             .checked_sub(*at_ms)

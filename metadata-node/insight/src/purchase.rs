@@ -75,7 +75,10 @@ impl Purchase {
     pub fn describe(&self) -> String {
         let size = words::bytes(self.node_bytes);
         let goal = match self.until_ms {
-            Some(until_ms) => tr!("To stay below 0.70 until {}", words::day(until_ms)),
+            Some(until_ms) => tr!(
+                "To stay below 0.70 until {} at the expected growth",
+                words::day(until_ms)
+            ),
             None => tr!("To keep today's data below 0.70"),
         };
 

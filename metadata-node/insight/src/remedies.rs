@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_proto::capacity::Loss;
 use wmall_proto::health::Finding;
 use wmall_proto::job::JobState;
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
@@ -209,6 +210,24 @@ fn direct(survey: &Survey, cause: &Finding, subjects: &[String]) -> Vec<Remedy> 
                 words::list(subjects)
             ))]
         }
+        "CAPACITY_SOON" => vec![run(
+            tr!("Compare the expected with the early date, and see what to add"),
+            "wmall capacity forecast",
+        )],
+        "CAPACITY_AFTER_LOSS" => {
+            let plan = |loss: &Loss| {
+                run(
+                    tr!("See which nodes to add, and where"),
+                    format!("wmall capacity plan --lose {}", loss.name),
+                )
+            };
+            status
+                .capacity
+                .without_largest_node
+                .iter()
+                .map(plan)
+                .collect()
+        }
         _ => Vec::new(),
     }
 }
@@ -268,7 +287,8 @@ pub(crate) fn remedies(
     } else {
         Vec::new()
     };
-    let must_buy = needs_space && (is_full || steps.is_empty());
+    let has_own_plan = matches!(cause.code, "CAPACITY_SOON" | "CAPACITY_AFTER_LOSS");
+    let must_buy = needs_space && !has_own_plan && (is_full || steps.is_empty());
     steps.extend(direct(survey, cause, subjects));
 
     if has(&["REPAIR_HALTED"])
