@@ -52,6 +52,7 @@ browse() { curl -fsgL --noproxy '*' -m 20 -b cookies -c cookies -o page "$1"; }
 shows() { browse "$1" && grep -q "$2" page; }
 lacks() { browse "$1" && ! grep -q "$2" page; }
 typed 'operate: Monitor'
+typed 'capacity: Plan capacity'
 typed 'operate: Rehearse an alert' 1,2
 running[prometheus]=$!
 link=$(grep -o 'http://[^ ]*' "$top/said" | sed -n 1p)

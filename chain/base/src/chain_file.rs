@@ -74,8 +74,8 @@ pub enum ArchiveEntry {
     Store(ArchiveRuleEntry),
 }
 
-/// Limits for archive segments, and the snapshot interval. A segment is sealed at the first checkpoint at
-/// which it has reached any of its limits.
+/// Limits for archive segments, and the snapshot interval. A segment is sealed at the first multiple of
+/// `checkpoint_interval` at which it has reached any of its limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "WrittenRule")]
 pub struct ArchiveRuleEntry {

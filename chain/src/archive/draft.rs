@@ -119,8 +119,8 @@ impl Draft {
         Sequence(self.writer.end().first.0.saturating_sub(1))
     }
 
-    /// Whether the draft ends at a checkpoint and has reached the size, block count or age at which it is
-    /// sealed.
+    /// Whether the draft ends at a multiple of `interval` and has reached the size, block count or age at which
+    /// it is sealed.
     fn is_full(&self, (rule, interval): (&ArchiveRule, u64)) -> bool {
         let Some(&since) = self.times.first() else {
             return false;
