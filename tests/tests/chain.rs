@@ -513,6 +513,7 @@ fn the_council_replaces_a_machine_under_load() {
     // With this validator down, the chain continues only if the new one votes. The old one relays
     // transactions.
     cluster.devnet("kill", VALIDATORS[1], &[]);
+    cluster.run(&["node", "ok-to-stop", VALIDATORS[0]]);
     let config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
         .chain

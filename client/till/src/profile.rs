@@ -178,8 +178,9 @@ impl Profile {
             .map(|(_, text)| text)
     }
 
-    /// Returns the member number, or `None` for a guest.
-    pub(crate) fn member<'a>(&self, text: &'a str) -> Result<Option<&'a str>, String> {
+    /// Returns the member number, or `None` for a guest. Internal and unstable.
+    #[doc(hidden)]
+    pub fn member<'a>(&self, text: &'a str) -> Result<Option<&'a str>, String> {
         if BROKEN_CELLS.contains(&text) {
             return Err(format!(
                 "the member {} is a spreadsheet's error",

@@ -27,6 +27,7 @@ fn split_line(line: &str) -> Result<Option<(String, String)>, String> {
 }
 
 fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
+    let till = wmall_till::Profile::default();
     let mut numbers = Numbers::new();
     for line in text.split(['\n', '\r']).map(|line| line.trim_matches(' ')) {
         let cells = match has_references {
@@ -40,12 +41,15 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
 
         let number = parse_member(&number).map_err(|why| format!("{line:?}: {why}"))?;
         let is_full_width = number.contains(|digit| ('０'..='９').contains(&digit));
-        let known = numbers.entry(number).or_default();
+        let known = numbers.entry(number.clone()).or_default();
         if reference.is_empty() {
             continue;
         }
 
         // A card moves only once, so a doubtful line must not move it.
+        if till.member(&number)?.is_none() {
+            return Err(format!("{line:?}: the number stands for a guest"));
+        }
         if is_full_width {
             return Err(format!(
                 "{line:?}: the number has full-width digits, which a till does not send"
@@ -116,6 +120,9 @@ mod tests {
             "1001,rc-1\n1001,rc-2",
             "\trc-1",
             "1001,rc,1",
+            "#DIV/0!,rc-1",
+            "#N/A,rc-1",
+            "138****1001,rc-1",
         ] {
             assert!(parse_numbers(text, true).is_err(), "{text:?}");
         }
