@@ -129,7 +129,7 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
         .map(|f| f["code"].as_str().unwrap());
     // Ignore slow disks, which are likely on a machine that is busy with tests.
     let codes: Vec<&str> = codes.filter(|code| *code != "DISK_SLOW").collect();
-    assert_eq!(codes, ["CHUNKS_DEGRADED", "NODES_DOWN"], "{findings}");
+    assert_eq!(codes, ["NODES_DOWN", "CHUNKS_DEGRADED"], "{findings}");
     cluster.fails(&["health"]).expect(3, "health_warning");
     cluster.devnet("start", "data-3", &[]);
     cluster.wait_status("everything is stable", LONG, all_stable);
