@@ -6,7 +6,7 @@ use wmall_proto::status::ClusterStatus;
 use crate::{render, tr, words};
 
 const DAY_MS: u64 = 86_400_000;
-/// The most that the chart shows on either side of now.
+/// The longest period of history, and of forecast, that the chart shows.
 const SPAN_MS: u64 = 90 * DAY_MS;
 const MIN_SPAN_MS: u64 = 300_000;
 

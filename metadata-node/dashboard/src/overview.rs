@@ -44,7 +44,7 @@ pub struct FirstPage<'a> {
     pub head: Head<'a>,
     pub survey: &'a Survey,
     pub usage: &'a Usage,
-    /// Past times, each with its ratio in millionths.
+    /// The history of the completeness ratio: pairs of a Unix time in milliseconds and a ratio in millionths.
     pub ratios: &'a [(u64, u64)],
     pub traffic: &'a [Traffic],
     pub gateways: &'a [GatewayTraffic],

@@ -17,7 +17,7 @@ pub(crate) fn overhead(scheme: Scheme) -> f64 {
 #[derive(Debug, Clone)]
 pub struct PoolFacts {
     pub pool: Pool,
-    /// The size of its chunks without redundancy, and the daily growth of that size.
+    /// The size of the pool's chunks, without redundancy.
     pub bytes: u64,
     pub growth_per_day: Option<i64>,
     /// The number of its slots on each disk.

@@ -15,7 +15,7 @@ const DEFAULT_HORIZON_MS: u64 = 90 * DAY_MS;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "NodesToAdd")]
 pub struct Purchase {
-    /// Until when, in milliseconds since the Unix epoch. Null if the growth is unknown, and only today's data counts.
+    /// End of the planned period, in milliseconds since the Unix epoch. Null if no growth is known or assumed.
     pub until_ms: Option<u64>,
     /// Capacity of each node in bytes.
     pub node_bytes: u64,

@@ -196,7 +196,7 @@ fn percentile(sorted: &[f64], percent: usize) -> Option<f64> {
         .copied()
 }
 
-/// Returns the median size of the nodes that count. Internal and unstable.
+/// Returns the median capacity of the nodes in service. Internal and unstable.
 pub fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
     let mut nodes: BTreeMap<&NodeName, u64> = BTreeMap::new();
     for disk in disks.iter().filter(|d| d.counts) {

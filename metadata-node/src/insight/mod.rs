@@ -167,7 +167,7 @@ impl InsightSource {
         Ok(work)
     }
 
-    /// Works on any member.
+    /// Returns the usage history from the replicated state, so a follower can call it too.
     pub(crate) fn history(&self) -> Result<Arc<History>, StoreError> {
         let state = &self.status.state;
         let sampled_ms = state.samples().last().map_or(0, |last| last.at_ms);
@@ -266,7 +266,7 @@ impl InsightSource {
             .unwrap_or_default()
     }
 
-    /// Works on any member.
+    /// Adds each bucket's rules, growth and mirror lag. A follower can call it too.
     pub(crate) fn bucket_usage(&self, buckets: &[Bucket]) -> Result<Vec<BucketUsage>, StoreError> {
         let topology = self.status.state.topology();
         let history = self.history()?;

@@ -1,7 +1,7 @@
 //! Caches the result of a scan of the metadata, whose cost grows with the cluster.
 //!
-//! A quick scan runs for each caller. A slow one runs on its own thread, for at most a twentieth of the time, and callers
-//! get its previous result.
+//! A scan runs on its own thread, for at most a twentieth of the time. The caller that starts a quick scan waits for it.
+//! All other callers get the previous result.
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -44,7 +44,8 @@ impl State {
         })
     }
 
-    /// Calls `found` with the name, the size and the worst grade of each such object, version or pinned file.
+    /// Calls `found` with the name, the size and the worst grade of each object, version or pinned file that has a
+    /// chunk in danger, or worse.
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn endangered(
