@@ -151,7 +151,7 @@ impl Ops for MetadataOps {
             .dashboard
             .as_ref()
             .and_then(|dashboard| dashboard.chain_findings());
-        let survey = self.insight.survey(status).ok()?;
+        let survey = self.insight.survey(status, &margins).ok()?;
         self.cluster.show_health(&survey, of_chain.as_deref());
         self.cluster.insight.show(
             &survey,

@@ -172,9 +172,9 @@ fn accounts_are_exact_and_history_survives_the_leader() {
 
     cluster.assert_content("hot/v", &content(2000));
     cluster.wait_status("reads and writes are charted", LONG, |s| {
-        ["read", "written"]
+        ["read", "written", "added", "requests_per_second"]
             .iter()
-            .all(|kind| items(&s["activity"]).any(|one| one[kind] != 0))
+            .all(|kind| items(&s["activity"]).any(|one| one[kind].as_f64() > Some(0.0)))
     });
 
     let history = || cluster.json(&words("capacity history"));

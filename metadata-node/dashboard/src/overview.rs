@@ -16,7 +16,7 @@ use wmall_proto::status::ClusterStatus;
 use crate::chain::{ChainSection, Validator};
 use crate::findings::{Mark, verdict};
 use crate::html::{paragraph, section, table};
-use crate::traffic::{Traffic, activity_charts, charts};
+use crate::traffic::{Traffic, activity_charts, charts, intervals};
 use crate::{Head, Sample, chart, findings, map, node, render, services, tr, word, words};
 
 /// Input of the overview page.
@@ -46,7 +46,6 @@ pub struct FirstPage<'a> {
     pub usage: &'a Usage,
     /// The history of the completeness ratio: pairs of a Unix time in milliseconds and a ratio in millionths.
     pub ratios: &'a [(u64, u64)],
-    pub traffic: &'a [Traffic],
     pub gateways: &'a [GatewayTraffic],
     pub events: &'a [Event],
     pub validators: Option<&'a [Validator]>,
@@ -126,6 +125,7 @@ fn render_overview(
         ..Survey::default()
     };
     survey.work.jobs = overview.jobs.to_vec();
+    survey.work.activity = intervals(overview.traffic);
 
     show(&FirstPage {
         head: overview.head,
@@ -137,7 +137,6 @@ fn render_overview(
                 .iter()
                 .map(|sample| (sample.at_ms, sample.ratio_ppm)),
         ),
-        traffic: overview.traffic,
         gateways,
         events: overview.events,
         validators: overview.validators,
@@ -228,7 +227,7 @@ impl FirstPage<'_> {
         let found = self.survey.findings(self.other_findings);
         let chain = self.validators.map(ChainSection::of);
         let [clients, upkeep] = activity_charts(&work.activity, status.now_ms);
-        let local = charts(self.traffic, status.now_ms);
+        let load = charts(&work.activity, status.now_ms);
 
         let cards = [
             section(
@@ -260,8 +259,8 @@ impl FirstPage<'_> {
                 word("Pools"),
                 &table(&tables::pools(&self.usage.parts), None),
             ),
-            section("throughput", word("Throughput"), &local[..2].concat()),
-            section("latency", word("Latency"), &local[2..].concat()),
+            section("throughput", word("Throughput"), &load[..2].concat()),
+            section("latency", word("Latency"), &load[2..].concat()),
             section(
                 "nodes",
                 word("Data nodes"),

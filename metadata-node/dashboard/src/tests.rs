@@ -166,21 +166,22 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
 
 #[test]
 fn throughput_and_latency_follow_from_two_readings() {
-    let first = Traffic {
+    let first = wmall_insight::work::LoadReading {
         at_ms: NOW - 10_000,
         stored_bytes: 0,
         slowest_disk_ms: 0,
         requests: 5,
         request_micros: 9,
     };
-    let second = Traffic {
+    let second = wmall_insight::work::LoadReading {
         at_ms: NOW,
         stored_bytes: 25 << 20,
         slowest_disk_ms: 7,
         requests: 45,
         request_micros: 120_009,
     };
-    let charts = traffic::charts(&[first, second], NOW);
+    let readings = [first, second].map(|reading| Traffic { reading });
+    let charts = traffic::charts(&traffic::intervals(&readings), NOW);
     for (chart, value) in charts
         .iter()
         .zip(["2.5 MiB/s", "4 per second", "3 ms", "7 ms"])

@@ -1,6 +1,6 @@
 //! The overview's charts of throughput and latency.
 
-use wmall_insight::work::Activity;
+use wmall_insight::work::{Activity, LoadReading};
 use wmall_pages::{Plot, Shape};
 use wmall_proto::status::ClusterStatus;
 
@@ -14,13 +14,7 @@ pub const TRAFFIC_SPAN_MS: u64 = 3_600_000;
 /// A reading of the counters from which throughput and latency are computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Traffic {
-    pub(crate) at_ms: u64,
-    /// Total size of the distinct chunks.
-    pub(crate) stored_bytes: u64,
-    pub(crate) slowest_disk_ms: u64,
-    /// The requests of clients that this metadata node has served, and the time that they took together.
-    pub(crate) requests: u64,
-    pub(crate) request_micros: u64,
+    pub(crate) reading: LoadReading,
 }
 
 impl Traffic {
@@ -32,82 +26,70 @@ impl Traffic {
             .flat_map(|node| &node.disks)
             .map(|disk| disk.delay_ms)
             .max();
-        let (at_ms, stored_bytes) = (status.now_ms, status.chunk_bytes);
-        Self {
-            at_ms,
-            stored_bytes,
+
+        let reading = LoadReading {
+            at_ms: status.now_ms,
+            stored_bytes: status.chunk_bytes,
             slowest_disk_ms: slowest.unwrap_or(0),
             requests,
             request_micros,
-        }
+        };
+        Self { reading }
     }
 
     /// Returns the time of the reading, in milliseconds since the Unix epoch.
     pub fn at_ms(&self) -> u64 {
-        self.at_ms
+        self.reading.at_ms
     }
 }
 
+/// Returns the intervals between readings.
+pub(crate) fn intervals(readings: &[Traffic]) -> Vec<Activity> {
+    readings
+        .windows(2)
+        .map(|pair| Activity::default().between(&pair[0].reading, &pair[1].reading))
+        .collect()
+}
+
+fn span_ms(rounds: &[Activity], now_ms: u64) -> (u64, u64) {
+    let first = rounds.first().map_or(now_ms, |first| first.at_ms);
+    (first.min(now_ms.saturating_sub(MIN_SPAN_MS)), now_ms)
+}
+
 /// Renders the charts of new data, requests, request latency and disk latency.
-pub(crate) fn charts(readings: &[Traffic], now_ms: u64) -> [String; 4] {
-    let first = readings
-        .get(1)
-        .map_or(now_ms, |first| first.at_ms)
-        .min(now_ms.saturating_sub(MIN_SPAN_MS));
-    let chart = |name, unit: &str, value: fn(&Traffic, &Traffic) -> f64| {
-        let points = readings
-            .iter()
-            .zip(readings.iter().skip(1))
-            .map(|(old, new)| (new.at_ms, value(old, new)));
-        let series = vec![(name, points.collect())];
+pub(crate) fn charts(rounds: &[Activity], now_ms: u64) -> [String; 4] {
+    let chart = |name, unit: &str, value: fn(&Activity) -> f64| {
+        let points = rounds.iter().map(|one| (one.at_ms, value(one)));
         Plot {
             key: name,
             unit: unit.into(),
             shape: Shape::Line,
-            span_ms: (first, now_ms),
-            series,
+            span_ms: span_ms(rounds, now_ms),
+            series: vec![(name, points.collect())],
         }
         .html()
     };
-    fn seconds(old: &Traffic, new: &Traffic) -> f64 {
-        new.at_ms.saturating_sub(old.at_ms).max(1) as f64 / 1e3
-    }
+
     [
         chart(
             word("new data in the cluster, net of deletions"),
             "MiB/s",
-            |old, new| {
-                new.stored_bytes.saturating_sub(old.stored_bytes) as f64
-                    / f64::from(1 << 20)
-                    / seconds(old, new)
-            },
+            |one| one.added as f64 / f64::from(1 << 20),
         ),
         chart(
-            word("reads and writes of metadata at this node"),
+            word("reads and writes of metadata at the leader"),
             word("per second"),
-            |old, new| (new.requests - old.requests) as f64 / seconds(old, new),
+            |one| one.requests_per_second,
         ),
-        chart(
-            word("metadata requests at this node, mean"),
-            "ms",
-            |old, new| {
-                (new.request_micros - old.request_micros) as f64
-                    / 1e3
-                    / (new.requests - old.requests).max(1) as f64
-            },
-        ),
-        chart(word("slowest disk"), "ms", |_, new| {
-            new.slowest_disk_ms as f64
+        chart(word("metadata requests at the leader, mean"), "ms", |one| {
+            one.request_ms
         }),
+        chart(word("slowest disk"), "ms", |one| one.slowest_disk_ms as f64),
     ]
 }
 
 /// Renders the charts of the whole cluster: clients' traffic, and repair and scrubbing.
 pub(crate) fn activity_charts(rounds: &[Activity], now_ms: u64) -> [String; 2] {
-    let first = rounds
-        .first()
-        .map_or(now_ms, |first| first.at_ms)
-        .min(now_ms.saturating_sub(MIN_SPAN_MS));
     let series = |name, rate: fn(&Activity) -> u64| {
         let points = rounds
             .iter()
@@ -130,7 +112,7 @@ pub(crate) fn activity_charts(rounds: &[Activity], now_ms: u64) -> [String; 2] {
             key: "activity",
             unit: "MiB/s".into(),
             shape: Shape::Line,
-            span_ms: (first, now_ms),
+            span_ms: span_ms(rounds, now_ms),
             series,
         }
         .html()

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_placement::{
-    Candidate, DiskFact, DiskSpace, DiskState, Snapshot, Space, capacity, live_bytes, settle,
+    Candidate, DiskFact, DiskSpace, DiskState, Snapshot, Space, capacity, live_bytes,
+    running_capacity, settle,
 };
 use wmall_proto::capacity::PlannedCapacity;
 use wmall_proto::chunk::PieceState;
@@ -476,7 +477,8 @@ pub fn plan(
     let space = Space {
         disks: &disks,
         pools: &pools,
-        report: &capacity,
+        // Too few nodes must not read as a threshold that is reached.
+        report: &running_capacity(&disks, &pools),
     };
     let forecast = inventory
         .trend

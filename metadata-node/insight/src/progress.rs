@@ -65,8 +65,13 @@ impl Recovery {
             let silent_ms = node
                 .silent_ms
                 .or((node.state == NodeState::Suspect).then_some(0));
+            let is_down = node
+                .disks
+                .iter()
+                .any(|disk| work.down_disks.contains(&disk.id));
             let grace = work
                 .repair_delay_ms
+                .filter(|_| !is_down)
                 .zip(silent_ms)
                 .map(|(delay, silent)| delay.saturating_sub(silent));
             grace.max(

@@ -43,14 +43,27 @@ fn is_sound(disk: &DiskStatus) -> bool {
     !disk.failed && !disk.quarantined
 }
 
-/// Returns the drained nodes and disks that could hold data again.
-fn undrains(status: &ClusterStatus) -> Vec<Remedy> {
+fn is_in_service(node: &NodeStatus) -> bool {
+    node.state == NodeState::Up
+        && node
+            .disks
+            .iter()
+            .any(|disk| is_sound(disk) && !disk.draining)
+}
+
+/// Whether the node is in service, or would be after an undrain.
+fn could_serve(node: &NodeStatus) -> bool {
+    node.state == NodeState::Up && node.disks.iter().any(is_sound)
+}
+
+/// Returns the drained nodes and disks that could hold data again. If only nodes are lacking, a further disk of a node
+/// in service does not help.
+fn undrains(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
+    let helps =
+        |node: &&NodeStatus| could_serve(node) && !(lacks_only_nodes && is_in_service(node));
+
     let mut all = Vec::new();
-    for node in status
-        .nodes
-        .iter()
-        .filter(|node| node.state == NodeState::Up)
-    {
+    for node in status.nodes.iter().filter(helps) {
         let drained = Vec::from_iter(
             node.disks
                 .iter()
@@ -77,15 +90,12 @@ fn undrains(status: &ClusterStatus) -> Vec<Remedy> {
 }
 
 /// Whether repair would find too few nodes if the unresponsive ones stayed away.
-pub(crate) fn would_lack_nodes(Survey { status, work, .. }: &Survey) -> bool {
-    let is_in_service = |node: &&NodeStatus| {
-        node.state == NodeState::Up
-            && node
-                .disks
-                .iter()
-                .any(|disk| is_sound(disk) && !disk.draining)
-    };
-    let nodes = status.nodes.iter().filter(is_in_service).count();
+pub(crate) fn would_lack_nodes(survey: &Survey) -> bool {
+    are_too_few(survey, is_in_service)
+}
+
+fn are_too_few(Survey { status, work, .. }: &Survey, counts: fn(&NodeStatus) -> bool) -> bool {
+    let nodes = status.nodes.iter().filter(|node| counts(node)).count();
     status
         .pools
         .iter()
@@ -252,12 +262,37 @@ fn more_space(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
         .nodes
         .iter()
         .filter(|node| node.state == NodeState::Suspect && node.maintenance_until_ms.is_none());
-    let options = String::from_iter(awaited.map(|node| format!(" --lose {}", node.name)));
+    let mut options = String::from_iter(awaited.map(|node| format!(" --lose {}", node.name)));
+    for node in status
+        .nodes
+        .iter()
+        .filter(|node| node.state == NodeState::Up)
+    {
+        let broken = node.disks.iter().filter(|disk| !is_sound(disk));
+        options.extend(broken.map(|disk| format!(" --lose {}/{}", node.name, disk.name)));
+    }
+
     let buy = run(
         tr!("See which nodes to add, and where"),
         format!("wmall capacity plan{options}"),
     );
     wait.into_iter().chain([buy]).collect()
+}
+
+/// Any metadata node may become the leader during the repair, so each needs the setting.
+fn override_halt(status: &ClusterStatus) -> [Remedy; 2] {
+    let commands = status
+        .members
+        .iter()
+        .map(|member| format!("wmall node set {} repair.override_halt=true", member.name));
+
+    [
+        run(
+            tr!("Only if they are gone for good, rebuild their data elsewhere"),
+            Vec::from_iter(commands).join("; "),
+        ),
+        advise(tr!("Set it back to false when all chunks are stable")),
+    ]
 }
 
 pub(crate) fn remedies(
@@ -283,22 +318,18 @@ pub(crate) fn remedies(
         || has(&["NODES_DOWN", "DISKS_FAILED", "DISKS_QUARANTINED"]) && would_lack_nodes(survey);
 
     let mut steps = if needs_space {
-        undrains(status)
+        undrains(status, !is_full && would_lack_nodes(survey))
     } else {
         Vec::new()
     };
     let has_own_plan = matches!(cause.code, "CAPACITY_SOON" | "CAPACITY_AFTER_LOSS");
-    let must_buy = needs_space && !has_own_plan && (is_full || steps.is_empty());
+    let must_buy = needs_space
+        && !has_own_plan
+        && (is_full || steps.is_empty() || are_too_few(survey, could_serve));
     steps.extend(direct(survey, cause, subjects));
 
-    if has(&["REPAIR_HALTED"])
-        && let Some(leader) = status.members.iter().find(|member| member.leader)
-    {
-        let command = format!("wmall node set {} repair.override_halt=true", leader.name);
-        steps.push(run(
-            tr!("Only if they are gone for good, rebuild their data elsewhere"),
-            command,
-        ));
+    if has(&["REPAIR_HALTED"]) {
+        steps.extend(override_halt(status));
     }
     if must_buy {
         steps.extend(more_space(status, is_full));

@@ -12,7 +12,7 @@ use wmall_proto::{BucketName, ObjectName};
 const MAX_BUCKETS: usize = 100;
 const MAX_RANGES: usize = 20;
 
-/// The rates of all data nodes together, in bytes per second.
+/// The load during one interval. Rates of data are in bytes per second, for all data nodes together.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Activity {
     /// The end of the measured interval, in milliseconds since the Unix epoch.
@@ -25,6 +25,44 @@ pub struct Activity {
     pub repaired: u64,
     /// Verified by scrubs.
     pub scrubbed: u64,
+    /// Growth of the distinct chunks, net of deletions.
+    pub added: u64,
+    /// Clients' reads and writes of metadata at the leader.
+    pub requests_per_second: f64,
+    /// Their mean duration.
+    pub request_ms: f64,
+    /// The write latency of the slowest disk.
+    pub slowest_disk_ms: u64,
+}
+
+/// The metadata node's counters at the end of an interval.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LoadReading {
+    pub at_ms: u64,
+    /// Total size of the distinct chunks.
+    pub stored_bytes: u64,
+    pub slowest_disk_ms: u64,
+    /// The requests of clients so far, and the time that they took together.
+    pub requests: u64,
+    pub request_micros: u64,
+}
+
+impl Activity {
+    /// Adds the figures that follow from the metadata node's readings at both ends of the interval.
+    pub fn between(self, old: &LoadReading, new: &LoadReading) -> Self {
+        let seconds = new.at_ms.saturating_sub(old.at_ms).max(1) as f64 / 1e3;
+        let requests = new.requests.saturating_sub(old.requests);
+        let micros = new.request_micros.saturating_sub(old.request_micros);
+
+        Self {
+            at_ms: new.at_ms,
+            added: (new.stored_bytes.saturating_sub(old.stored_bytes) as f64 / seconds) as u64,
+            requests_per_second: requests as f64 / seconds,
+            request_ms: micros as f64 / 1e3 / requests.max(1) as f64,
+            slowest_disk_ms: new.slowest_disk_ms,
+            ..self
+        }
+    }
 }
 
 /// The objects of one bucket that have a chunk in danger, or worse.
@@ -102,6 +140,8 @@ pub struct Work {
     /// The estimated size of the pieces that readable chunks lack.
     pub missing_bytes: u64,
     pub empty_pools: Vec<wmall_proto::PoolId>,
+    /// The disks that this or an earlier leader has recorded as down.
+    pub down_disks: Vec<wmall_proto::DiskId>,
     /// How long a node is unresponsive before its data is rebuilt.
     pub repair_delay_ms: Option<u64>,
     /// The unfinished jobs. Empty for a user.

@@ -24,7 +24,6 @@ use serde::{Deserialize, Serialize};
 use wmall_client_light::{ChainConfig, ChainError};
 use wmall_proto::health::Finding;
 use wmall_proto::ids::ClusterId;
-use wmall_proto::rpc::CallKind;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::tls::TlsFiles;
 use wmall_runtime::{Bounded, Caller, Shutdown};
@@ -161,14 +160,6 @@ impl Dashboard {
             }
         });
         Ok(())
-    }
-
-    /// Counts a request that took this long, if it is a client's read or write.
-    pub(crate) fn count(&self, kind: CallKind, took: Duration) {
-        use CallKind::{ActFor, Commit, Name, Read, Resolve, WriteBatch};
-        if matches!(kind, ActFor | Commit | Name | Read | Resolve | WriteBatch) {
-            self.watch.count(took);
-        }
     }
 
     /// Returns the chain's health findings, or `None` if no chain is configured.

@@ -266,7 +266,6 @@ impl Dashboard {
                     .iter()
                     .map(|record| (record.at_ms, record.ratio_ppm)),
             ),
-            traffic: &self.watch.traffic(),
             gateways: &seen.gateway_traffic,
             events: &events,
             validators: validators.as_deref(),

@@ -1,14 +1,11 @@
 //! Polls the leader for the cluster status: every second while the dashboard is being viewed, and every
-//! minute otherwise, for the charts.
+//! minute otherwise, so that a page has a recent status to show if the leader is lost.
 
-use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, watch};
-use wmall_dashboard::{TRAFFIC_SPAN_MS, Traffic};
 use wmall_insight::inventory::History;
 use wmall_insight::survey::Survey;
 use wmall_insight::usage::Usage;
@@ -16,7 +13,6 @@ use wmall_proto::health::GatewayTraffic;
 use wmall_proto::insight::InsightQuery;
 use wmall_proto::release::{GATEWAYS, LIFECYCLE, VERSIONS, WIDE_AREA};
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response};
-use wmall_proto::status::ClusterStatus;
 use wmall_proto::{ErrorCode, Role, RpcError};
 use wmall_transport::{Endpoint, Members};
 
@@ -26,8 +22,6 @@ use crate::raft::{is_leader, leads_majority};
 /// Polling interval while the dashboard is being viewed. `IDLE` applies otherwise.
 const LIVE: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(60);
-/// Minimum time between two readings of throughput and latency, in milliseconds.
-const READING_MS: u64 = 5_000;
 /// Timeout for a status request to the leader.
 const LIMIT: Duration = Duration::from_secs(3);
 
@@ -48,9 +42,6 @@ pub(super) struct StatusWatch {
     members: OnceLock<Members>,
     /// The latest status. Subscribers are notified after every poll, even a failed one.
     latest: watch::Sender<Option<Seen>>,
-    traffic: Mutex<VecDeque<Traffic>>,
-    /// The number of requests that [`Self::count`] has seen, and their total time in microseconds.
-    requests: [AtomicU64; 2],
     /// Wakes the polling task early.
     asked: Notify,
 }
@@ -62,51 +53,14 @@ impl StatusWatch {
             endpoint,
             members: OnceLock::new(),
             latest: watch::Sender::new(None),
-            traffic: Mutex::default(),
-            requests: Default::default(),
             asked: Notify::new(),
         }
-    }
-
-    /// Counts a client's request for the charts.
-    pub(super) fn count(&self, took: Duration) {
-        self.requests[0].fetch_add(1, Ordering::Relaxed);
-        self.requests[1].fetch_add(took.as_micros() as u64, Ordering::Relaxed);
-    }
-
-    fn read_traffic(&self, status: &ClusterStatus) {
-        let mut traffic = self.traffic.lock().unwrap_or_else(PoisonError::into_inner);
-        traffic.retain(|old| {
-            (status.now_ms.saturating_sub(TRAFFIC_SPAN_MS)..=status.now_ms).contains(&old.at_ms())
-        });
-        if traffic
-            .back()
-            .is_none_or(|last| last.at_ms() + READING_MS <= status.now_ms)
-        {
-            let requests = self
-                .requests
-                .each_ref()
-                .map(|counter| counter.load(Ordering::Relaxed));
-            traffic.push_back(Traffic::of(status, requests.into()));
-        }
-    }
-
-    /// Returns the readings of the last hour.
-    pub(super) fn traffic(&self) -> Vec<Traffic> {
-        self.traffic
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .iter()
-            .copied()
-            .collect()
     }
 
     /// Polls the status until the future is dropped.
     pub(super) async fn run(&self) {
         loop {
             let seen = self.poll().await;
-            seen.iter()
-                .for_each(|seen| self.read_traffic(&seen.survey.status));
             self.latest
                 .send_modify(|latest| *latest = seen.or(latest.take()));
             // Poll quickly while there are subscribers. A new page request wakes the task through `asked`.
@@ -124,7 +78,10 @@ impl StatusWatch {
             // A leader without a majority does not know the cluster's current state.
             true if !leads_majority(&source.status.raft) => return None,
             true => {
-                let surveying = move || source.survey(source.status.compute(Instant::now())?);
+                let surveying = move || {
+                    let (status, margins) = source.status.with_margins(Instant::now())?;
+                    source.survey(status, &margins)
+                };
                 (
                     wmall_tasks::blocking(surveying).await.ok()?.ok()?,
                     self.source.status.traffic().ok()?,

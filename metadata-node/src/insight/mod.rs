@@ -3,8 +3,8 @@
 mod plan;
 mod scan;
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Instant;
 
 use wmall_insight::accounts::{ByteAccount, Holdings};
@@ -19,7 +19,7 @@ use wmall_proto::insight::{InsightQuery, KeptChunks};
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
-use wmall_proto::{Role, RpcError, Topology};
+use wmall_proto::{BucketName, DiskId, Role, RpcError, Topology};
 use wmall_state::Margins;
 
 use self::scan::CachedScan;
@@ -31,11 +31,12 @@ use crate::status::StatusSource;
 #[derive(Default)]
 pub(crate) struct InsightCaches {
     kept: CachedScan<KeptChunks>,
-    grades: CachedScan<(GradeCounts, Margins)>,
     endangered: CachedScan<Vec<Endangered>>,
     buckets: CachedScan<Vec<Bucket>>,
     /// The history, and the time of the last usage sample when it was loaded.
     history: Mutex<(u64, Arc<History>)>,
+    /// A cluster map, and its slots by pool and disk.
+    slots: Mutex<(Weak<Topology>, Vec<BTreeMap<DiskId, u64>>)>,
     planning: Mutex<()>,
 }
 
@@ -57,7 +58,12 @@ impl InsightSource {
     pub(crate) fn answer(&self, query: &InsightQuery, role: Role) -> Result<String, RpcError> {
         let json = match query {
             InsightQuery::Work => {
-                serde_json::to_string(&self.work(role).map_err(RpcError::internal)?)
+                let silent = self.status.silent(Instant::now());
+                let graded = self.status.state.grades_and_margins(&silent);
+                let (grades, margins) = graded.map_err(RpcError::internal)?;
+
+                let work = self.work(role, &grades, &margins);
+                serde_json::to_string(&work.map_err(RpcError::internal)?)
             }
             InsightQuery::Usage => {
                 serde_json::to_string(&self.usage(role).map_err(RpcError::internal)?)
@@ -87,14 +93,18 @@ impl InsightSource {
         json.map_err(RpcError::internal)
     }
 
-    pub(crate) fn survey(&self, status: ClusterStatus) -> Result<Survey, StoreError> {
+    pub(crate) fn survey(
+        &self,
+        status: ClusterStatus,
+        margins: &Margins,
+    ) -> Result<Survey, StoreError> {
         Ok(Survey {
+            work: self.work(Role::Metadata, &status.chunks, margins)?,
             status,
             gateways: self.status.gateways()?,
             network: self.status.links.latest(),
             upkeep: self.status.upkeep()?,
             is_access_held: self.status.state.is_access_held()?,
-            work: self.work(Role::Metadata)?,
         })
     }
 
@@ -116,28 +126,26 @@ impl InsightSource {
         sizes.sum()
     }
 
-    fn work(&self, role: Role) -> Result<Work, StoreError> {
-        let source = self.status.clone();
-        let grading = move || {
-            source
-                .state
-                .grades_and_margins(&source.silent(Instant::now()))
-        };
-        let (grades, margins) = self.caches.grades.get(grading).unwrap_or_default();
+    fn work(
+        &self,
+        role: Role,
+        grades: &GradeCounts,
+        margins: &Margins,
+    ) -> Result<Work, StoreError> {
         let (_, counters) = self.status.state.counters();
         let is_empty = |id: &_| counters.pools.get(id).is_none_or(|pool| pool.chunks == 0);
+        let topology = self.status.state.topology();
         let mut work = Work {
-            empty_pools: self
-                .status
-                .state
-                .topology()
-                .pools
-                .keys()
-                .copied()
-                .filter(is_empty)
-                .collect(),
+            empty_pools: topology.pools.keys().copied().filter(is_empty).collect(),
+            down_disks: Vec::from_iter(
+                topology
+                    .disks
+                    .values()
+                    .filter(|disk| disk.down_since_ms.is_some())
+                    .map(|disk| disk.id),
+            ),
             activity: self.activity.rounds(),
-            missing_bytes: self.missing_bytes(&margins),
+            missing_bytes: self.missing_bytes(margins),
             repair_delay_ms: Some(self.repair_delay_ms),
             ..Work::default()
         };
@@ -183,7 +191,35 @@ impl InsightSource {
         Ok(cached.1.clone())
     }
 
-    fn inventory(&self, topology: &Topology) -> Result<Inventory, StoreError> {
+    /// Returns the number of slots on each disk, for each pool in order.
+    fn slot_counts(&self, topology: &Arc<Topology>) -> Vec<BTreeMap<DiskId, u64>> {
+        let mut cached = self
+            .caches
+            .slots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let (counted, counts) = &mut *cached;
+
+        if !counted.ptr_eq(&Arc::downgrade(topology)) {
+            let pools = topology.pools.values().map(|table| {
+                let mut slots = BTreeMap::new();
+                for disk in table.rows.iter().flat_map(|row| &row.slots) {
+                    *slots.entry(*disk).or_default() += 1;
+                }
+                slots
+            });
+            *counts = pools.collect();
+            *counted = Arc::downgrade(topology);
+        }
+        counts.clone()
+    }
+
+    /// The trend leaves out the lifecycle rules of the `moved` buckets, whose savings were measured in their old pools.
+    fn inventory(
+        &self,
+        topology: &Arc<Topology>,
+        moved: &[&BucketName],
+    ) -> Result<Inventory, StoreError> {
         let StatusSource {
             state,
             liveness,
@@ -194,18 +230,17 @@ impl InsightSource {
         let (_, counters) = state.counters();
         let history = self.history()?;
 
-        let pools = topology.pools.iter().map(|(id, table)| {
-            let mut slots = HashMap::new();
-            for disk in table.rows.iter().flat_map(|row| &row.slots) {
-                *slots.entry(*disk).or_default() += 1;
-            }
-            PoolFacts {
-                pool: table.pool.clone(),
-                bytes: counters.pools.get(id).map_or(0, |pool| pool.bytes),
-                growth_per_day: history.pools.get(table.pool.name.as_str()).copied(),
-                slots: slots.into_iter().collect(),
-            }
-        });
+        let pools =
+            topology
+                .pools
+                .iter()
+                .zip(self.slot_counts(topology))
+                .map(|((id, table), slots)| PoolFacts {
+                    pool: table.pool.clone(),
+                    bytes: counters.pools.get(id).map_or(0, |pool| pool.bytes),
+                    growth_per_day: history.pools.get(table.pool.name.as_str()).copied(),
+                    slots,
+                });
 
         // `Space` has the disks of known nodes, in the order of their ids.
         let ids = topology
@@ -219,7 +254,7 @@ impl InsightSource {
                 .zip(Space::now(topology, &counters, liveness, Instant::now()).disks)
                 .collect(),
             pools: pools.collect(),
-            trend: Trend::of(&state.gross_samples()?, &mover.savings()),
+            trend: Trend::of(&state.gross_samples()?, &mover.savings_except(moved)),
         })
     }
 
@@ -303,7 +338,7 @@ impl InsightSource {
 
     pub(crate) fn usage(&self, role: Role) -> Result<Usage, StoreError> {
         let topology = self.status.state.topology();
-        let inventory = self.inventory(&topology)?;
+        let inventory = self.inventory(&topology, &[])?;
         let buckets = if sees_buckets(role) {
             self.largest_buckets()
         } else {

@@ -108,7 +108,10 @@ impl InsightSource {
         }
 
         let topology = self.status.state.topology();
-        let inventory = self.inventory(&topology).map_err(RpcError::internal)?;
+        let moved = Vec::from_iter(scenario.moves.iter().map(|one| &one.bucket));
+        let inventory = self
+            .inventory(&topology, &moved)
+            .map_err(RpcError::internal)?;
         plan::plan(
             inventory,
             self.status.repairer.snapshot(&topology, Instant::now()),

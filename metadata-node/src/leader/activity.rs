@@ -1,12 +1,13 @@
-//! Turns the data nodes' byte counters into rates for the whole cluster.
+//! Turns the counters of the data nodes and of the leader into rates for the whole cluster.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use wmall_insight::work::Activity;
+use wmall_insight::work::{Activity, LoadReading};
 use wmall_proto::NodeName;
 use wmall_proto::insight::ActivityCounters;
+use wmall_proto::rpc::CallKind;
 
 /// An hour of rounds at the default interval.
 const MAX_ROUNDS: usize = 360;
@@ -18,6 +19,9 @@ struct Readings {
     /// The sum of the nodes that have responded in this round.
     round: Option<Activity>,
     rounds: VecDeque<Activity>,
+    /// The leader's counters now, and at the end of the last round.
+    load: LoadReading,
+    last_load: Option<LoadReading>,
 }
 
 #[derive(Default)]
@@ -52,10 +56,30 @@ impl ActivityLog {
         }
     }
 
-    pub(super) fn end_round(&self, at_ms: u64) {
+    /// Counts a request that took this long, if it is a client's read or write.
+    pub(crate) fn count_request(&self, kind: CallKind, took: Duration) {
+        use CallKind::{ActFor, Commit, Name, Read, Resolve, WriteBatch};
+
+        if matches!(kind, ActFor | Commit | Name | Read | Resolve | WriteBatch) {
+            let load = &mut self.lock().load;
+            load.requests += 1;
+            load.request_micros += took.as_micros() as u64;
+        }
+    }
+
+    pub(super) fn end_round(&self, at_ms: u64, stored_bytes: u64, slowest_disk_ms: u64) {
         let mut readings = self.lock();
-        if let Some(round) = readings.round.take() {
-            readings.rounds.push_back(Activity { at_ms, ..round });
+        let new = LoadReading {
+            at_ms,
+            stored_bytes,
+            slowest_disk_ms,
+            ..readings.load
+        };
+
+        // Below feature level 8, the data nodes report no counters.
+        let round = readings.round.take().unwrap_or_default();
+        if let Some(old) = readings.last_load.replace(new) {
+            readings.rounds.push_back(round.between(&old, &new));
         }
         if readings.rounds.len() > MAX_ROUNDS {
             readings.rounds.pop_front();
@@ -69,9 +93,16 @@ impl ActivityLog {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
+
+    #[test]
+    fn load_is_recorded_without_data_nodes() {
+        let log = ActivityLog::default();
+        log.end_round(0, 0, 0);
+        log.end_round(1000, 40, 0);
+
+        assert_eq!(log.rounds()[0].added, 40);
+    }
 
     #[test]
     fn rates_add_up_across_a_restart() {
@@ -89,14 +120,20 @@ mod tests {
                     start + Duration::from_secs(second),
                 );
             }
-            log.end_round(second);
+            log.count_request(CallKind::Commit, Duration::from_millis(3));
+            log.count_request(CallKind::Heartbeat, Duration::from_millis(50));
+            log.end_round(second * 1000, second * 40, 7);
         }
 
         assert_eq!(
             log.rounds(),
             [Activity {
-                at_ms: 10,
+                at_ms: 10_000,
                 read: 25,
+                added: 40,
+                requests_per_second: 0.1,
+                request_ms: 3.0,
+                slowest_disk_ms: 7,
                 ..Default::default()
             }]
         );

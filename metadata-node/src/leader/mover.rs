@@ -57,12 +57,17 @@ impl MoverReports {
     }
 
     pub(crate) fn savings(&self) -> Savings {
+        self.savings_except(&[])
+    }
+
+    pub(crate) fn savings_except(&self, buckets: &[&wmall_proto::BucketName]) -> Savings {
         let mut all = Savings::default();
         let reports = self.lock();
         // Both tasks of a bucket count all its rules.
         let by_bucket = BTreeMap::from_iter(
             reports
                 .iter()
+                .filter(|(task, _)| !buckets.contains(&&task.bucket))
                 .map(|(task, report)| (&task.bucket, &report.savings)),
         );
         by_bucket.values().for_each(|savings| all.merge(savings));

@@ -112,8 +112,22 @@ impl Reach {
                 });
             }
             while running.join_next().await.is_some() {}
-            this.activity.end_round(this.clock.now_ms());
+            this.end_round();
         }
+    }
+
+    fn end_round(&self) {
+        let (_, counters) = self.state.counters();
+        let stored_bytes = counters.pools.values().map(|pool| pool.bytes).sum();
+
+        let topology = self.state.topology();
+        let delays = topology.nodes.keys().filter_map(|node| {
+            let (_, _, disks) = self.liveness.of(node, Instant::now());
+            disks.values().map(|disk| disk.delay_ms).max()
+        });
+
+        self.activity
+            .end_round(self.clock.now_ms(), stored_bytes, delays.max().unwrap_or(0));
     }
 
     /// Returns whether this leader has received a recent heartbeat from the node.

@@ -121,9 +121,7 @@ impl Handler for Service {
         };
         let answer = replier.reporting(serving).await;
         self.calls.record(kind.as_str(), answer.is_ok(), started);
-        self.dashboard
-            .iter()
-            .for_each(|dashboard| dashboard.count(kind, started.elapsed()));
+        self.insight.activity.count_request(kind, started.elapsed());
         replier.send(answer).await;
     }
 

@@ -125,6 +125,45 @@ fn undrain_is_offered_only_when_it_helps() {
 }
 
 #[test]
+fn plan_is_offered_when_undrains_leave_too_few_nodes() {
+    let restart = "systemctl restart wmall-data-node@data-1";
+    let plan = "wmall capacity plan --lose data-1";
+    let mut survey = one_node_away(NodeState::Suspect);
+    let mut spare = survey.status.nodes.remove(3).disks.remove(0);
+    spare.draining = true;
+    survey.status.nodes[1].disks.push(spare);
+    assert_eq!(commands(&survey), [restart, plan]);
+
+    survey.status.nodes[2].disks[0].draining = true;
+    assert_eq!(
+        commands(&survey),
+        ["wmall node undrain data-3", restart, plan]
+    );
+}
+
+#[test]
+fn plan_leaves_out_a_failed_disk() {
+    let mut survey = one_node_away(NodeState::Up);
+    survey.status.nodes.truncate(3);
+    survey.status.nodes[0].disks[0].failed = true;
+
+    assert_eq!(
+        commands(&survey)[1],
+        "wmall capacity plan --lose data-1/disk-1"
+    );
+}
+
+#[test]
+fn new_leader_shows_a_running_repair() {
+    let mut survey = one_node_away(NodeState::Suspect);
+    survey.status.nodes[0].silent_ms = None;
+    survey.work.repair_delay_ms = Some(65_000);
+    survey.work.down_disks = vec![DiskId(1)];
+
+    assert_eq!(Recovery::of(&survey), Recovery::Repairing { eta_ms: None });
+}
+
+#[test]
 fn cause_has_the_impact_of_its_consequences_unless_muted() {
     let mut survey = one_node_away(NodeState::Down);
     survey.status.capacity.overall_ppm = CapacityReport::NO_ROOM_PPM;

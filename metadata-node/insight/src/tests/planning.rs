@@ -149,6 +149,12 @@ fn plan_reports_too_few_nodes_and_lost_data() {
 }
 
 #[test]
+fn too_few_nodes_reach_no_threshold() {
+    let planned = outcome(&[("lose", "data-1"), ("grow", "1G")]).unwrap();
+    assert!(!planned.whole.forecast.unwrap().crossings[0].reached);
+}
+
+#[test]
 fn wrong_plans_are_rejected_and_absurd_ones_answered() {
     for (option, expected) in [
         (("lose", "data-1/disk-9"), Some(ErrorCode::NotFound)),

@@ -52,13 +52,18 @@ impl ChainCrossing {
     /// Extrapolates when the threshold is reached, assuming that the ratio is proportional to the bytes
     /// needed.
     fn of(ratio_ppm: u64, capacity: &CapacityReport, per_day: u64, now_ms: u64) -> Self {
-        let (needed, present) = (
-            u128::from(capacity.needed_bytes),
-            u128::from(capacity.ratio_ppm.max(1)),
-        );
+        // With too few nodes, the ratio says nothing about the space.
+        let present_ppm = if capacity.lacks_nodes() {
+            capacity.held_ppm
+        } else {
+            capacity.ratio_ppm
+        };
+        let needed = u128::from(capacity.needed_bytes);
+        let present = u128::from(present_ppm.max(1));
+
         let left = (needed * u128::from(ratio_ppm) / present).saturating_sub(needed);
         let ms = (left * DAY).checked_div(u128::from(per_day));
-        let reached = capacity.ratio_ppm >= ratio_ppm;
+        let reached = present_ppm >= ratio_ppm;
         let in_sight = ms.filter(|ms| !reached && *ms < HORIZON * DAY);
         Self {
             ratio_ppm,
