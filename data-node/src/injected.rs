@@ -100,6 +100,10 @@ impl DiskFile for InjectedFile {
         self.0.write_past_cache(parts, offset)
     }
 
+    fn write_zeros(&self, range: Range<u64>) -> io::Result<()> {
+        self.0.write_zeros(range)
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.0.read_at(buffer, offset)
     }

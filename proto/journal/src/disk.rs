@@ -32,6 +32,12 @@ pub trait DiskFile: Send + Sync {
     fn write_past_cache(&self, parts: &[Bytes], offset: u64) -> io::Result<()> {
         self.write_at(parts, offset)
     }
+    /// Writes zeros that small writes will replace. Internal and unstable.
+    #[doc(hidden)]
+    fn write_zeros(&self, range: Range<u64>) -> io::Result<()> {
+        let zeros = vec![0; (range.end - range.start) as usize];
+        self.write_at(&[zeros.into()], range.start)
+    }
     /// Fills the buffer, or fails with `UnexpectedEof`.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
     /// Reads `length` bytes, or fails with `UnexpectedEof`.

@@ -189,6 +189,22 @@ impl DiskFile for RealFile {
         )
     }
 
+    /// Linux sizes a folio of the page cache by the write that creates it, and a later write dirties all of it. After one
+    /// large write of zeros, each small record would count as megabytes.
+    fn write_zeros(&self, mut range: Range<u64>) -> io::Result<()> {
+        const FOLIO: u64 = 16 << 10;
+
+        while !range.is_empty() {
+            let end = (range.start + 1).next_multiple_of(FOLIO).min(range.end);
+            self.file.write_all_at(
+                &[0; FOLIO as usize][..(end - range.start) as usize],
+                range.start,
+            )?;
+            range.start = end;
+        }
+        Ok(())
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.file.read_exact_at(buffer, offset)
     }
@@ -262,6 +278,36 @@ fn cut(parts: &[Bytes], mut skip: usize, mut count: usize) -> Vec<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn small_write_over_zeros_dirties_little() {
+        let written = || {
+            let io = std::fs::read_to_string("/proc/thread-self/io").unwrap_or_default();
+            let bytes = io
+                .lines()
+                .find_map(|line| line.strip_prefix("write_bytes: "));
+            bytes.map_or(0, |bytes| bytes.parse::<u64>().unwrap())
+        };
+        let directory = tempfile::tempdir().unwrap();
+        let file = RealDisk::open(directory.path())
+            .unwrap()
+            .create("segment", 8 << 20)
+            .unwrap();
+        let end = (4 << 20) + 3;
+        for offset in [0, end - 1] {
+            file.write_at(&[Bytes::from_static(&[1, 1])], offset)
+                .unwrap();
+        }
+
+        file.write_zeros(1..end).unwrap();
+        file.sync_data().unwrap();
+        let before = written();
+        file.write_at(&[Bytes::from_static(&[1])], 3 << 20).unwrap();
+
+        assert!(written() - before <= 128 << 10);
+        assert_eq!(file.read_vec(0, 2).unwrap(), [1, 0]);
+        assert_eq!(file.read_vec(end - 1, 2).unwrap(), [0, 1]);
+    }
 
     /// Removing a file frees its space, even if it was the last file written with direct I/O.
     #[test]

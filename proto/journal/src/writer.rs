@@ -297,17 +297,21 @@ impl Writer {
         // The first write to a preallocated block makes the next sync commit the file system's own journal.
         // To avoid that cost, small batches write zeros ahead once every few hundred batches and then
         // overwrite them.
-        let mut zeroed = self.zeroed.max(offset);
+        let mut zeros = offset..offset;
         self.mean_batch =
             (self.mean_batch * (MEAN_SMOOTHING - 1) + offset - start) / MEAN_SMOOTHING;
         if offset > self.zeroed && offset - start < SMALL_BATCH && self.mean_batch < SMALL_MEAN {
-            let ahead = ZERO_AHEAD.min(tail.size - offset);
-            runs.warm(offset).push(Bytes::from(vec![0; ahead as usize]));
-            zeroed = offset + ahead;
+            zeros.end += ZERO_AHEAD.min(tail.size - offset);
         }
-        let written = self
-            .writes
-            .write(|| runs.write(&*tail.file).and_then(|()| tail.file.sync_data()));
+        let zeroed = self.zeroed.max(zeros.end);
+
+        let written = self.writes.write(|| {
+            runs.write(&*tail.file)?;
+            if !zeros.is_empty() {
+                tail.file.write_zeros(zeros)?;
+            }
+            tail.file.sync_data()
+        });
         match written {
             Ok(()) => {
                 tail.offset = offset;
@@ -498,10 +502,6 @@ impl Runs {
     /// Returns the buffer list of the run for a record that starts at `offset`.
     fn next(&mut self, record: &Record, offset: u64) -> &mut Vec<Bytes> {
         self.run(record.cold && record.size() >= DIRECT_IO_MIN_BYTES, offset)
-    }
-
-    fn warm(&mut self, offset: u64) -> &mut Vec<Bytes> {
-        self.run(false, offset)
     }
 
     fn run(&mut self, cold: bool, offset: u64) -> &mut Vec<Bytes> {

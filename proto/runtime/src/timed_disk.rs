@@ -161,6 +161,12 @@ impl DiskFile for TimedFile {
         })
     }
 
+    fn write_zeros(&self, range: Range<u64>) -> io::Result<()> {
+        timed(self.times.as_ref().map(|times| &times.write), || {
+            self.file.write_zeros(range)
+        })
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         timed(self.times.as_ref().map(|times| &times.read), || {
             self.file.read_at(buffer, offset)

@@ -225,14 +225,26 @@ impl<S: OnDisk> Store for Buffered<S> {
         after: Option<&[u8]>,
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
-        // Hold the lock throughout, so that no batch moves from the tables to the engine during the scan. A
+        // The engine may be syncing, and writers must not wait for that. Its first page is therefore read without the
+        // lock, and is valid unless a batch has moved meanwhile.
+        let pages = || Pages::new(&self.shared.below, prefix, after, (limit, bytes));
+        let moving = Arc::downgrade(&self.shared.read().frozen);
+        let mut stored = pages();
+        let first_page = stored.peek().map(drop);
+
+        // Hold the lock from here on, so that no batch moves from the tables to the engine during the scan. A
         // batch that the engine is applying is also in `frozen`, which takes precedence, so a half-applied
         // batch is never visible.
         let tables = self.shared.read();
+        if moving.as_ptr() == Arc::as_ptr(&tables.frozen) {
+            first_page?;
+        } else {
+            stored = pages();
+        }
+
         let range = wmall_kv::range_of(prefix, after);
         let mut active = tables.active.range::<Vec<u8>, _>(range.clone()).peekable();
         let mut frozen = tables.frozen.range::<Vec<u8>, _>(range).peekable();
-        let mut stored = Pages::new(&self.shared.below, prefix, after, (limit, bytes));
         let (mut out, mut taken) = (Vec::new(), 0);
         while out.len() < limit && taken < bytes {
             let below = stored.peek()?.map(|(key, _)| key.clone());

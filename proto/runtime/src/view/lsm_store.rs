@@ -6,6 +6,7 @@
 use std::fs;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use lsm_tree::config::PinningPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumberCounter};
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
+use super::lookup::Lookup;
 use super::merger::{LARGE_TREE_BYTES, Merger};
 use super::trust::{OnDisk, Trust, catching, mark_origin};
 
@@ -49,6 +51,9 @@ struct Tree {
     seqno: SequenceNumberCounter,
     /// Time of the last memtable flush. The lock is held while changes are applied.
     written: Mutex<Instant>,
+    lookup: Arc<Lookup>,
+    /// Set by a failed flush, which leaves changes in a memtable that only the engine searches.
+    has_sealed_memtable: AtomicBool,
     merger: Merger,
 }
 
@@ -99,18 +104,32 @@ impl Tree {
         let next = tree.get_highest_seqno().map_or(0, |highest| highest + 1);
         seqno.fetch_max(next);
         visible.fetch_max(next);
-        let merger = Merger::start(tree.clone(), seqno.clone(), trust.clone())?;
+        let lookup = Lookup::new(tree.clone());
+        let merger = Merger::start(tree.clone(), lookup.clone(), seqno.clone(), trust.clone())?;
         Ok(Self {
             name,
             tree,
             seqno,
             written: Mutex::new(Instant::now()),
+            lookup,
+            has_sealed_memtable: false.into(),
             merger,
         })
     }
 
     fn get(&self, key: &[u8]) -> lsm_tree::Result<Option<Vec<u8>>> {
-        Ok(self.tree.get(key, SeqNo::MAX)?.map(|value| value.to_vec()))
+        if self.has_sealed_memtable.load(Ordering::Acquire) {
+            return Ok(self.tree.get(key, SeqNo::MAX)?.map(|value| value.to_vec()));
+        }
+        self.lookup.get(key)
+    }
+
+    fn record_flush(&self, result: lsm_tree::Result<()>) -> lsm_tree::Result<()> {
+        match result {
+            Ok(()) => self.lookup.after_flush(),
+            Err(_) => self.has_sealed_memtable.store(true, Ordering::Release),
+        }
+        result
     }
 
     /// Returns the tree's generation, or `None` if it has never been active.
@@ -130,7 +149,7 @@ impl Tree {
             .sum();
         self.merger.expect(bytes);
         if bytes >= FLUSH_BYTES {
-            self.ingest(changes)?;
+            self.record_flush(self.ingest(changes))?;
             return self.write_out(&mut written);
         }
         let seqno = self.seqno.next();
@@ -164,7 +183,7 @@ impl Tree {
 
     /// Durably flushes the memtable to a new table.
     fn write_out(&self, written: &mut MutexGuard<'_, Instant>) -> lsm_tree::Result<()> {
-        self.tree.flush_active_memtable(self.seqno.get())?;
+        self.record_flush(self.tree.flush_active_memtable(self.seqno.get()))?;
         **written = Instant::now();
         self.merger.wake();
         if self.tree.l0_run_count() > MAX_UNMERGED {
@@ -406,6 +425,55 @@ mod tests {
         (0..keys)
             .map(|n| (format!("k{n:05}").into(), Some(vec![1; 9])))
             .collect()
+    }
+
+    #[test]
+    fn lookups_do_not_wait_for_the_engine_lock() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Arc::new(LsmStore::create_anew(&directory.path().join("view")).unwrap());
+        store.apply(&changes(3)).unwrap();
+        store.flush();
+
+        let map = store.map();
+        let _syncing = map.tree.get_version_history_lock();
+        let (found, awaited) = std::sync::mpsc::channel();
+        let reader = store.clone();
+        std::thread::spawn(move || found.send(reader.get(b"k00001")));
+
+        assert_eq!(
+            awaited
+                .recv_timeout(Duration::from_secs(20))
+                .unwrap()
+                .unwrap(),
+            Some(vec![1; 9])
+        );
+    }
+
+    #[test]
+    fn lookups_see_every_change_during_flushes_and_compactions() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = LsmStore::create_anew(&directory.path().join("view")).unwrap();
+        let mut expected = Changes::new();
+
+        std::thread::scope(|scope| {
+            let flusher = scope.spawn(|| {
+                for _ in 0..30 {
+                    store.flush();
+                    std::thread::sleep(Duration::from_millis(2));
+                }
+            });
+
+            for round in (0u32..).take_while(|_| !flusher.is_finished()) {
+                let value = (round % 5 > 0).then(|| round.to_le_bytes().to_vec());
+                let change = Changes::from([(vec![b'k', (round % 97) as u8], value)]);
+                store.apply(&change).unwrap();
+                expected.extend(change);
+
+                for (key, value) in &expected {
+                    assert_eq!(&store.get(key).unwrap(), value);
+                }
+            }
+        });
     }
 
     #[test]

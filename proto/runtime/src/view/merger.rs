@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree, SequenceNumberCounter};
 
+use super::lookup::Lookup;
 use super::trust::Trust;
 use crate::volume::free_bytes;
 
@@ -68,6 +69,7 @@ fn count_write(bulk_for: u8, bytes: u64) -> u8 {
 
 struct Levels {
     tree: AnyTree,
+    lookup: Arc<Lookup>,
     seqno: SequenceNumberCounter,
     /// Number of further writes for which bulk mode remains on.
     bulk_for: AtomicU8,
@@ -96,7 +98,11 @@ impl Levels {
                 .with_l0_threshold(tables)
                 .with_table_target_size(table_bytes),
         );
-        (0..MERGES).try_for_each(|_| self.tree.compact(strategy.clone(), self.seqno.get()))
+        (0..MERGES).try_for_each(|_| {
+            self.tree.compact(strategy.clone(), self.seqno.get())?;
+            self.lookup.after_compaction();
+            Ok(())
+        })
     }
 
     /// Runs the compaction thread. One large batch can trigger many compactions, so the thread sleeps only
@@ -125,11 +131,13 @@ impl Merger {
     /// Spawns the thread, which first compacts any tables left by an earlier process.
     pub(super) fn start(
         tree: AnyTree,
+        lookup: Arc<Lookup>,
         seqno: SequenceNumberCounter,
         trust: Trust,
     ) -> std::io::Result<Self> {
         let levels = Arc::new(Levels {
             tree,
+            lookup,
             seqno,
             bulk_for: AtomicU8::new(0),
         });

@@ -8,6 +8,7 @@
 //! and rebuilt (`trust.rs`).
 
 mod buffered;
+mod lookup;
 mod lsm_store;
 mod merger;
 mod sled_store;

@@ -1,0 +1,90 @@
+//! Looks up keys without the engine's lock, which a flush or a compaction holds during five syncs.
+
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+
+use lsm_tree::table::filter::standard_bloom::Builder;
+use lsm_tree::{AbstractTree, AnyTree, InternalValue, Memtable, SeqNo};
+
+/// Searches one version of the tables. The engine does not export the type of a version.
+type SearchTables = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
+
+#[derive(Clone)]
+struct Sources {
+    memtable: Arc<Memtable>,
+    tables: Arc<SearchTables>,
+}
+
+/// A memtable, and tables that have all earlier changes.
+pub(super) struct Lookup {
+    sources: RwLock<Sources>,
+    /// Held during a refresh, so that older tables never replace newer ones.
+    tree: Mutex<AnyTree>,
+}
+
+fn current_tables(tree: &AnyTree) -> Arc<SearchTables> {
+    let version = tree.current_version();
+
+    Arc::new(move |key| {
+        let hash = Builder::get_hash(key);
+        let runs = version.iter_levels().flat_map(|level| level.iter());
+        runs.filter_map(|run| run.get_for_key(key))
+            .find_map(|table| table.get(key, SeqNo::MAX, hash).transpose())
+            .transpose()
+    })
+}
+
+impl Lookup {
+    pub(super) fn new(tree: AnyTree) -> Arc<Self> {
+        let sources = Sources {
+            memtable: tree.active_memtable(),
+            tables: current_tables(&tree),
+        };
+        Arc::new(Self {
+            sources: sources.into(),
+            tree: tree.into(),
+        })
+    }
+
+    fn sources(&self) -> Sources {
+        self.sources
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> lsm_tree::Result<Option<Vec<u8>>> {
+        let Sources { memtable, tables } = self.sources();
+        let entry = match memtable.get(key, SeqNo::MAX) {
+            None => tables(key)?,
+            found => found,
+        };
+
+        Ok(entry
+            .filter(|entry| !entry.is_tombstone())
+            .map(|entry| entry.value.to_vec()))
+    }
+
+    /// Switches to the new memtable. The writer must call this before its next change.
+    pub(super) fn after_flush(&self) {
+        self.refresh(AnyTree::active_memtable);
+    }
+
+    /// Releases the replaced tables. The memtable stays, because its flush may be in progress.
+    pub(super) fn after_compaction(&self) {
+        self.refresh(|_| self.sources().memtable);
+    }
+
+    fn refresh(&self, memtable: impl FnOnce(&AnyTree) -> Arc<Memtable>) {
+        let tree = self.tree.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = Sources {
+            memtable: memtable(&tree),
+            tables: current_tables(&tree),
+        };
+
+        // Dropping the old tables may delete their files, which readers must not wait for.
+        let _old = std::mem::replace(
+            &mut *self.sources.write().unwrap_or_else(PoisonError::into_inner),
+            new,
+        );
+    }
+}
