@@ -16,7 +16,7 @@ const MIN_THREADS: usize = 2;
 const MAX_THREADS: usize = 16;
 
 /// Number of processors, within those bounds. Cached, because querying it reads several files.
-static PROCESSORS: LazyLock<usize> = LazyLock::new(|| {
+pub(crate) static PROCESSORS: LazyLock<usize> = LazyLock::new(|| {
     std::thread::available_parallelism()
         .map_or(MIN_THREADS, usize::from)
         .clamp(MIN_THREADS, MAX_THREADS)

@@ -14,6 +14,9 @@ use crate::network::MAX_SUBMITTED;
 
 /// Interval between checks of free space while the disk is nearly full.
 const DISK_FULL_BACKOFF: Duration = Duration::from_secs(1);
+/// For each earlier batch in flight, the next batch waits this much longer. Every batch costs all validators a sync and
+/// several signatures, so a busy chain needs larger ones.
+const DELAY_PER_BATCH: Duration = Duration::from_millis(20);
 
 impl Engine {
     /// Builds a batch from the mempool and submits it to consensus. A follower relays the transactions
@@ -53,6 +56,11 @@ impl Engine {
             join_batch(&transactions),
             &key.signer(),
         );
+
+        if batch.payload.len() < max / 4 {
+            self.gather_from = Instant::now() + DELAY_PER_BATCH * self.under_way.len() as u32;
+        }
+
         let digest = batch.digest();
         self.under_way.insert(digest, Instant::now());
         self.submitted.insert(digest, transactions);

@@ -59,6 +59,15 @@ impl Mempool {
         transactions: &[B],
         source: &Source,
     ) -> Vec<Submitted> {
+        self.submit_from(transactions, std::iter::repeat(source))
+    }
+
+    /// Like [`Self::submit`], with a source for each transaction.
+    pub(crate) fn submit_from<'a, B: AsRef<[u8]>>(
+        &self,
+        transactions: &[B],
+        sources: impl IntoIterator<Item = &'a Source>,
+    ) -> Vec<Submitted> {
         let unavailable =
             |why| vec![refused(None, RefusalCode::Unavailable, why); transactions.len()];
         if self.consensus.is_diverged(&self.ledger) {
@@ -76,7 +85,8 @@ impl Mempool {
         };
         let checked = check_each(&self.ledger.chain, transactions).into_iter();
         checked
-            .map(|checked| self.take(checked, source, &parameters.fees))
+            .zip(sources)
+            .map(|(checked, source)| self.take(checked, source, &parameters.fees))
             .collect()
     }
 

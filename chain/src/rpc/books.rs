@@ -1,19 +1,14 @@
 //! Reports on the ledger's state: late work for health, and invariants for audits.
 
-use std::collections::BTreeMap;
-
 use jsonrpsee::core::RpcResult;
 use wmall_chain_api::{ApiCode, BacklogView};
 use wmall_chain_runtime::{check_invariants, explain, is_audited, late_disputes};
 use wmall_ledger::DAY_MS;
 use wmall_ledger::{FAILED_ACTIONS, Reader, StateError};
 
+use super::audit_copy::AuditCopy;
 use super::{error, unreadable};
 use crate::storage::ledger::Ledger;
-
-/// Limit of the copy on which the invariants are checked, and what an entry takes besides its value.
-const MAX_AUDITED_BYTES: usize = 1 << 30;
-const ENTRY_BYTES: usize = 96;
 
 pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
     let state = ledger.view();
@@ -55,27 +50,19 @@ pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String
             "no block is final yet, or this validator is catching up",
         ));
     };
+
+    let directory = ledger.directory.clone();
     let check = move || {
         let _turn = turn;
-        let mut copy = BTreeMap::new();
-        let mut bytes = 0;
-        for page in frozen.leaves {
-            for (key, value) in page
-                .map_err(unreadable)?
-                .into_iter()
-                .filter(|(key, _)| is_audited(key))
-            {
-                bytes += ENTRY_BYTES + value.len();
-                copy.insert(key, value);
-            }
-            if bytes > MAX_AUDITED_BYTES {
-                return Err(error(
-                    ApiCode::OutOfBounds,
-                    "the modules' tables exceed 1 GiB",
-                ));
-            }
-        }
-        Ok(check_invariants(&copy).err().map(|broken| broken.0))
+        let pages = frozen.leaves.map(|page| {
+            Ok(Vec::from_iter(
+                page?.into_iter().filter(|(key, _)| is_audited(key)),
+            ))
+        });
+        let mut copy = AuditCopy::write(&directory, pages).map_err(unreadable)?;
+
+        let broken = check_invariants(&copy).err().map(|broken| broken.0);
+        copy.failure.take().map(unreadable).map_or(Ok(broken), Err)
     };
     wmall_tasks::blocking(check)
         .await

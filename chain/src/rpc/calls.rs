@@ -103,11 +103,10 @@ impl ChainApiServer for Api {
             ));
         }
         let source = asked.get::<Source>().cloned().unwrap_or_default();
-        self.run_blocking(move |this| {
-            let bytes: Vec<&Vec<u8>> = transactions.iter().map(|bytes| &bytes.0).collect();
-            Ok(this.node.mempool.submit(&bytes, &source))
-        })
-        .await
+        let transactions = transactions.into_iter().map(|bytes| bytes.0).collect();
+
+        let results = self.submissions.submit(transactions, source).await;
+        results.ok_or_else(|| error(ApiCode::Unavailable, "the submission failed; try again"))
     }
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {

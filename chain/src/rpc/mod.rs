@@ -4,6 +4,7 @@
 //! Only the stages `ordered` and `final` acknowledge a transaction, and each comes with a proof.
 
 mod access;
+mod audit_copy;
 mod books;
 mod calls;
 mod counted;
@@ -13,6 +14,7 @@ mod pace;
 mod restricted;
 mod serve;
 mod status;
+mod submissions;
 mod subscriptions;
 mod unread;
 mod websocket;
@@ -91,6 +93,7 @@ pub(crate) struct Api {
     /// This validator's announcement of its newest protocol version.
     support: Support,
     node: Arc<RpcHandles>,
+    submissions: Arc<submissions::Submissions>,
     /// Since when transactions have been waiting without a new block.
     stalled_since: Arc<Mutex<Option<Instant>>>,
     /// The share of the worker threads for all subscriptions together, which run in their own tasks outside
@@ -126,6 +129,8 @@ fn unreadable(why: StateError) -> ErrorObjectOwned {
 
 impl Api {
     pub(crate) fn new(config: &RawConfig, key: &KeyFile, handles: RpcHandles) -> Self {
+        audit_copy::AuditCopy::remove_stale(&handles.ledger.directory);
+
         let support = Support::sign(
             &handles.ledger.chain,
             NEWEST_PROTOCOL,
@@ -133,12 +138,15 @@ impl Api {
         );
         let (name, subscribers) = (config.name.to_string(), Share::new_for_client());
         let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
+        let submissions =
+            submissions::Submissions::new(handles.mempool.clone(), handles.workers.clone());
         let (node, stalled_since) = (Arc::new(handles), Arc::default());
         Self {
             name,
             key: key.public(),
             support,
             node,
+            submissions,
             stalled_since,
             subscribers,
             telemetry: Arc::default(),

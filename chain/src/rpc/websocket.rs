@@ -66,7 +66,10 @@ async fn write(
             Some(message) = queue.recv() => sender.send_text_owned(message).await?,
             _ = ping.tick() => sender.send_ping([].as_slice().try_into().map_err(|_| Error::Closed)?).await?,
         }
-        sender.flush().await?;
+
+        if queue.is_empty() {
+            sender.flush().await?;
+        }
     }
 }
 

@@ -165,3 +165,36 @@ async fn transfer_to_a_mistyped_id_appears_in_the_statement_of_the_account_that_
     assert_eq!(history.entries.len(), 2);
     chain.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_submissions_get_their_own_results() {
+    let mut chain = Chain::new(4);
+    chain.start(0);
+    let client = chain.client(0).await;
+
+    // Calls have zero to two transactions, and every fifth signature is wrong.
+    let call = async |number: u64| {
+        let mut transactions = Vec::new();
+        let mut expected = Vec::new();
+        for nonce in (2 * number..).take(number as usize % 3) {
+            let mut bytes = chain.record(nonce);
+            let (_, id) = wmall_ledger::Transaction::read(&bytes.0).unwrap();
+            let is_valid = nonce % 5 > 0;
+            *bytes.0.last_mut().unwrap() ^= u8::from(!is_valid);
+            transactions.push(bytes);
+            expected.push(if is_valid {
+                (Some(id.into()), None)
+            } else {
+                (None, Some(RefusalCode::Invalid))
+            });
+        }
+
+        let results = client.submit(transactions).await.unwrap();
+        assert_eq!(
+            Vec::from_iter(results.iter().map(|one| (one.id, one.code))),
+            expected
+        );
+    };
+    futures_util::future::join_all((0..30).map(call)).await;
+    chain.stop_all().await;
+}

@@ -80,6 +80,30 @@ pub(crate) fn all<V: Encode + Decode<()>>(
     page(state, table, 0..=u128::MAX, usize::MAX)
 }
 
+/// Yields the values within `range`, a page at a time. Invariants use this for tables that grow with the customers.
+pub(crate) fn each<'a, V: Encode + Decode<()>>(
+    state: Reader<'a>,
+    table: &'a Table<Position, V>,
+    range: RangeInclusive<u128>,
+) -> impl Iterator<Item = Result<V, StateError>> {
+    // Tests have few entries, and must cross pages too.
+    const PAGE: usize = if cfg!(test) { 3 } else { 1024 };
+    let (first, last) = range.into_inner();
+    let mut next = Some(first);
+
+    let pages = std::iter::from_fn(move || {
+        let from = next.take().filter(|from| *from <= last)?;
+        let page = match state.scan(table, from..=last, PAGE) {
+            Ok(page) => page,
+            Err(error) => return Some(vec![Err(error)]),
+        };
+
+        next = page.get(PAGE - 1).and_then(|(at, _)| at.0.checked_add(1));
+        Some(page.into_iter().map(|(_, value)| Ok(value)).collect())
+    });
+    pages.flatten()
+}
+
 /// Returns the first `max` values of an ordered table within `range`.
 pub(crate) fn page<V: Encode + Decode<()>>(
     state: Reader<'_>,

@@ -19,7 +19,6 @@ fn is_settled(order: &Order) -> bool {
 }
 
 pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
-    let orders = all(state, &ORDERS)?;
     let products = all(state, &PRODUCTS)?;
     let listed = products.iter().flat_map(|product| {
         product
@@ -28,7 +27,17 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
             .map(|sku| (product.merchant, sku.clone()))
     });
     let mut reserved = BTreeMap::from_iter(listed.map(|key| ((key, String::new()), 0u64)));
-    for order in orders.iter().filter(|order| order.awaits_shipping()) {
+
+    let mut open = 0usize;
+    let mut are_settled = true;
+    for order in each(state, &ORDERS, 0..=u128::MAX) {
+        let order = &order?;
+        open = open.saturating_add(order.deadline_ms.is_some().into());
+        are_settled &= is_settled(order);
+        if !order.awaits_shipping() {
+            continue;
+        }
+
         let at = Position(order.id.into());
         let charges = state
             .get(&CHARGES, &at)?
@@ -73,13 +82,10 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
             return Ok(Some(format!("the stock of {:?} does not add up", key.1)));
         }
     }
-    let open = orders
-        .iter()
-        .filter(|order| order.deadline_ms.is_some())
-        .count();
+
     let checks = [
         (
-            orders.iter().all(is_settled),
+            are_settled,
             "an order has paid out another amount than it received",
         ),
         (

@@ -104,13 +104,21 @@ impl Module for Points {
             else {
                 continue;
             };
-            let cards = page(state, &CARDS, positions(asset.0, 0), usize::MAX)?;
-            let pending = sum(page(
-                state,
-                &PENDING_UNITS,
-                positions(asset.0, 0),
-                usize::MAX,
-            )?);
+
+            let mut links = 0u64;
+            let mut totals = (0u128, 0u128);
+            for card in each(state, &CARDS, positions(asset.0, 0)) {
+                let card = card?;
+                links = links.saturating_add(card.account.is_some().into());
+                totals.0 = totals.0.saturating_add(card.balance.into());
+                totals.1 = totals.1.saturating_add(card.debt.into());
+            }
+
+            let mut pending = 0u128;
+            for units in each(state, &PENDING_UNITS, positions(asset.0, 0)) {
+                pending = pending.saturating_add(units?.into());
+            }
+
             if pending
                 != state
                     .get(&TOTALS, &merchant)?
@@ -125,7 +133,6 @@ impl Module for Points {
             let of_members = state
                 .get(&MEMBER_TOTALS, &MemberTotals::position(asset))?
                 .unwrap_or_default();
-            let links = cards.iter().filter(|card| card.account.is_some()).count() as u64;
             if of_members.debt > debt
                 || u128::from(of_members.pending) > pending
                 || of_members.links > links
@@ -134,10 +141,6 @@ impl Module for Points {
                     "the totals of the member numbers of asset {asset} are too high"
                 )));
             }
-            let totals = (
-                sum(cards.iter().map(|card| card.balance)),
-                sum(cards.iter().map(|card| card.debt)),
-            );
             if totals != (held.into(), debt.into())
                 || balance(state, &members_account(), asset)? < held.into()
             {

@@ -221,13 +221,19 @@ impl Module for Settlement {
         };
         let mut owed = 0u128;
         for (Position(id), deposit) in state.scan(&DEPOSITS, 0..=u128::MAX, usize::MAX)? {
-            let closed = page(state, &STATEMENTS, positions(id as u32, 0), usize::MAX)?;
+            let closed = each(state, &STATEMENTS, positions(id as u32, 0));
+            let closed = closed
+                .map(|read| read.map(|statement| (statement.period, statement.paid.is_none())));
+
             let mut before = (0, [0; 32]);
-            for period in closed
-                .iter()
-                .map(|statement| &statement.period)
-                .chain([&deposit.open])
-            {
+            let mut withheld = 0u128;
+            for read in closed.chain([Ok((deposit.open.clone(), false))]) {
+                let (period, is_unpaid) = read?;
+                if is_unpaid {
+                    withheld = withheld.saturating_add(period.proceeds().into());
+                    owed = owed.saturating_add(period.total(LineKind::Fee).into());
+                }
+
                 let closing = period
                     .lines
                     .iter()
@@ -243,21 +249,16 @@ impl Module for Settlement {
                 }
                 before = (period.closing, period.hash());
             }
-            let unpaid = || {
-                closed
-                    .iter()
-                    .filter(|statement| statement.paid.is_none())
-                    .map(|statement| &statement.period)
-            };
-            if sum(unpaid().map(Period::proceeds)) != u128::from(deposit.withheld) {
+
+            if withheld != u128::from(deposit.withheld) {
                 return Ok(Some(format!(
                     "member {id} withholds another amount than its unpaid statements"
                 )));
             }
-            let fees = unpaid()
-                .chain([&deposit.open])
-                .map(|period| period.total(LineKind::Fee));
-            owed = owed.saturating_add(sum(fees.chain([deposit.open.closing])));
+            owed = owed.saturating_add(sum([
+                deposit.open.total(LineKind::Fee),
+                deposit.open.closing,
+            ]));
         }
         let short = all(state, &DEPOSITS)?
             .iter()

@@ -1,0 +1,163 @@
+//! A copy of the modules' tables on disk, on which an audit checks the invariants while blocks execute.
+
+use std::cell::OnceCell;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+
+use wmall_archive::Leaf;
+use wmall_kv::{Changes, Store};
+use wmall_ledger::{Key, State, StateError};
+use wmall_runtime::view::{LsmStore, OnDisk};
+use wmall_runtime::volume::free_bytes;
+
+const DIRECTORY: &str = "audit";
+/// Precedes each key, to keep it apart from the database's own keys.
+const PREFIX: &[u8] = b"s";
+/// What an entry takes in memory besides its value.
+const ENTRY_BYTES: usize = 96;
+const WRITE_BYTES: usize = 32 << 20;
+/// Limit on a table that an invariant reads at once.
+const MAX_READ_BYTES: usize = 256 << 20;
+const PAGE: usize = 256;
+/// The copy stops before it would prevent a snapshot.
+const MIN_FREE_BYTES: u64 = crate::storage::snapshots::RESERVED + (1 << 30);
+
+fn failed(why: impl std::fmt::Display) -> StateError {
+    StateError(format!("cannot audit the state: {why}"))
+}
+
+/// The copy's directory, which is deleted on drop.
+struct Scratch(PathBuf);
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+pub(super) struct AuditCopy {
+    /// Closed before the directory is deleted.
+    store: LsmStore,
+    _directory: Scratch,
+    /// The first failure to read, which must not be taken for a broken invariant.
+    pub(super) failure: OnceCell<StateError>,
+}
+
+impl AuditCopy {
+    /// Deletes the copy of an audit that a crash has interrupted.
+    pub(super) fn remove_stale(data_dir: &Path) {
+        drop(Scratch(data_dir.join(DIRECTORY)));
+    }
+
+    pub(super) fn write(
+        data_dir: &Path,
+        pages: impl Iterator<Item = Result<Vec<Leaf>, StateError>>,
+    ) -> Result<Self, StateError> {
+        let directory = Scratch(data_dir.join(DIRECTORY));
+        std::fs::create_dir_all(&directory.0).map_err(failed)?;
+        let store = LsmStore::create_anew(&directory.0.join("tables")).map_err(failed)?;
+
+        let mut changes = Changes::new();
+        let mut bytes = 0;
+        for page in pages {
+            for (key, value) in page? {
+                bytes += ENTRY_BYTES + value.len();
+                changes.insert([PREFIX, &key].concat(), Some(value));
+            }
+
+            if bytes >= WRITE_BYTES {
+                if free_bytes(data_dir).map_err(failed)? < MIN_FREE_BYTES {
+                    return Err(failed(
+                        "the validator's disk has no room for a copy; free some space",
+                    ));
+                }
+                store.apply(&std::mem::take(&mut changes)).map_err(failed)?;
+                bytes = 0;
+            }
+        }
+
+        store.apply(&changes).map_err(failed)?;
+        Ok(Self {
+            store,
+            _directory: directory,
+            failure: OnceCell::new(),
+        })
+    }
+
+    fn fail(&self, why: impl std::fmt::Display) -> StateError {
+        self.failure.get_or_init(|| failed(why)).clone()
+    }
+}
+
+impl State for AuditCopy {
+    fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
+        self.store
+            .get(&[PREFIX, key].concat())
+            .map_err(|why| self.fail(why))
+    }
+
+    fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<Leaf>, StateError> {
+        // A scan starts after a key, so the first key is read separately.
+        let mut after = *keys.start();
+        let first = self.get(&after)?.filter(|_| max > 0 && !keys.is_empty());
+        let mut found = Vec::from_iter(first.map(|value| (after, value)));
+
+        let mut bytes = 0;
+        while found.len() < max {
+            let page = self.store.scan(
+                PREFIX,
+                Some(&[PREFIX, &after].concat()),
+                PAGE.min(max - found.len()),
+            );
+            let page = page.map_err(|why| self.fail(why))?;
+            if page.is_empty() {
+                break;
+            }
+
+            for (key, value) in page {
+                after = key[PREFIX.len()..]
+                    .try_into()
+                    .map_err(|why| self.fail(why))?;
+                if !keys.contains(&after) {
+                    return Ok(found);
+                }
+                bytes += ENTRY_BYTES + value.len();
+                found.push((after, value));
+            }
+            if bytes > MAX_READ_BYTES {
+                return Err(self.fail("a table of products or of open items exceeds 256 MiB"));
+            }
+        }
+        Ok(found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn copy_reads_like_the_state_and_leaves_nothing() {
+        let key =
+            |number: u16| Key::try_from([&[0; 30], &number.to_be_bytes()[..]].concat()).unwrap();
+        let state = BTreeMap::from_iter((0..700).map(|n| (key(2 * n), n.to_le_bytes().to_vec())));
+        let directory = tempfile::tempdir().unwrap();
+        let copy = AuditCopy::write(
+            directory.path(),
+            state.clone().into_iter().map(|leaf| Ok(vec![leaf])),
+        )
+        .unwrap();
+
+        for (first, last) in [(0, 2000), (1, 1200), (4, 4), (5, 5), (1398, 1500)] {
+            for max in [0, 1, PAGE + 2, usize::MAX] {
+                let keys = key(first)..=key(last);
+                assert_eq!(copy.entries(keys.clone(), max), state.entries(keys, max));
+            }
+        }
+
+        drop(copy);
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+    }
+}

@@ -1,0 +1,141 @@
+//! Combines concurrent calls that each submit a few transactions, so that their signatures are verified together.
+//!
+//! A call on an idle validator runs at once. Calls that arrive meanwhile form the next group, so groups grow with the load.
+//! The limit on a connection's concurrent submissions (`pace.rs`) bounds the queue.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::oneshot;
+use wmall_chain_api::Submitted;
+
+use crate::mempool::{Mempool, Source};
+use crate::workers::{PROCESSORS, Workers};
+
+/// A larger call would delay its group, and runs alone within its connection's share of the workers.
+const MAX_COMBINED: usize = 8;
+const MAX_COMBINED_BYTES: usize = 4 << 10;
+/// Maximum number of calls in a group.
+const GROUP_CALLS: usize = 64;
+/// A longer wait starts a further worker, because the others may be waiting for the disk.
+const MAX_WAIT: Duration = Duration::from_millis(20);
+
+struct Call {
+    arrived: Instant,
+    transactions: Vec<Vec<u8>>,
+    source: Source,
+    results: oneshot::Sender<Vec<Submitted>>,
+}
+
+#[derive(Default)]
+struct Queue {
+    calls: VecDeque<Call>,
+    workers: usize,
+}
+
+impl Queue {
+    fn is_behind(&self) -> bool {
+        self.calls.len() >= GROUP_CALLS
+            || self
+                .calls
+                .front()
+                .is_some_and(|call| call.arrived.elapsed() > MAX_WAIT)
+    }
+}
+
+pub(super) struct Submissions {
+    mempool: Arc<Mempool>,
+    workers: Arc<Workers>,
+    queue: Mutex<Queue>,
+}
+
+impl Submissions {
+    pub(super) fn new(mempool: Arc<Mempool>, workers: Arc<Workers>) -> Arc<Self> {
+        Arc::new(Self {
+            mempool,
+            workers,
+            queue: Mutex::default(),
+        })
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a result for each transaction, or `None` if the worker has failed.
+    pub(super) async fn submit(
+        self: &Arc<Self>,
+        transactions: Vec<Vec<u8>>,
+        source: Source,
+    ) -> Option<Vec<Submitted>> {
+        let bytes: usize = transactions.iter().map(Vec::len).sum();
+        if transactions.len() > MAX_COMBINED || bytes > MAX_COMBINED_BYTES {
+            let mempool = self.mempool.clone();
+            return self
+                .workers
+                .users
+                .run(move || mempool.submit(&transactions, &source))
+                .await
+                .ok();
+        }
+
+        let (results, awaited) = oneshot::channel();
+        self.enqueue(Call {
+            arrived: Instant::now(),
+            transactions,
+            source,
+            results,
+        });
+        awaited.await.ok()
+    }
+
+    fn enqueue(self: &Arc<Self>, call: Call) {
+        let mut queue = self.queue();
+        queue.calls.push_back(call);
+
+        if queue.calls.len().is_multiple_of(GROUP_CALLS) {
+            // Calls of closed connections no longer count against any limit.
+            queue.calls.retain(|call| !call.results.is_closed());
+        }
+        if queue.workers == 0 || queue.is_behind() && queue.workers < *PROCESSORS {
+            queue.workers += 1;
+            wmall_tasks::spawn(self.clone().drain());
+        }
+    }
+
+    async fn drain(self: Arc<Self>) {
+        loop {
+            let this = self.clone();
+            // A panic drops the group, whose callers then get an error.
+            let _ = self.workers.users.run(move || this.admit_group()).await;
+
+            let mut queue = self.queue();
+            if queue.calls.is_empty() || queue.workers > 1 && !queue.is_behind() {
+                queue.workers -= 1;
+                return;
+            }
+        }
+    }
+
+    fn admit_group(&self) {
+        let mut queue = self.queue();
+        let count = queue.calls.len().min(GROUP_CALLS);
+        let group = Vec::from_iter(queue.calls.drain(..count));
+        drop(queue);
+        if group.is_empty() {
+            return;
+        }
+
+        let (transactions, sources): (Vec<_>, Vec<_>) = group
+            .iter()
+            .flat_map(|call| call.transactions.iter().map(|bytes| (bytes, &call.source)))
+            .unzip();
+        let mut results = self.mempool.submit_from(&transactions, sources).into_iter();
+
+        for call in group {
+            let own = results.by_ref().take(call.transactions.len());
+            let _ = call.results.send(own.collect());
+        }
+    }
+}
