@@ -167,7 +167,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
                 outcome = Err(RunError::Replaced(why));
             }
         }
-        () = endpoint.serve(service) => {}
+        () = endpoint.serve_with_tcp(service) => {}
         () = shutdown.requested() => {}
         () = all_disks_failed(&disks) => std::process::abort(),
     }

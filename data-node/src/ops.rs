@@ -113,10 +113,14 @@ impl Ops for DataOps {
                 .as_secs_f64(),
         );
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
+        let (connections, limit) = self.endpoint.tcp_connections();
         self.server.show(
             Some(certificate),
             self.endpoint.buffer_bytes(),
-            self.endpoint.queues(),
+            self.endpoint
+                .queues()
+                .into_iter()
+                .chain([("tcp_connections", connections, limit)]),
         );
         None
     }

@@ -2,7 +2,7 @@
 //! collects the receipts.
 //!
 //! Replicas are relayed while the chunk is still arriving. Shards are encoded on this node, once the whole
-//! chunk has been verified.
+//! chunk has been verified, unless a gateway sends each shard to its node.
 //!
 //! Two memory budgets (`room.rs`) bound the chunks and shards in flight: one for puts from clients, one for
 //! relayed puts.
@@ -79,25 +79,21 @@ impl PutHandler {
         let (row, scheme) = placement(&known, &request)?;
         check_form(from, &request, scheme)?;
         let disk = self.admit(row, &request)?;
-        let cuts = scheme.is_striped() && request.shard.is_none();
-        let pieces = if cuts {
-            scheme.stored_bytes(u64::from(request.length))
-        } else {
-            0
-        };
+
+        let cuts = is_encoded_here(&request, scheme);
+        let memory = memory_needed(&request, scheme);
         let room = if from == Role::Data {
             &self.relay_room
         } else {
             &self.room
         };
-        let berth = room
-            .begin(holder, u64::from(request.length) + pieces)
-            .await?;
+        let berth = room.begin(holder, memory).await?;
         let mut relays = Relays::new(self.endpoint.clone(), berth.clone());
         let (shard, parts, crc) = if cuts {
             let chunk = receive(&request, body, &relays, &berth).await?;
-            berth.reach(u64::from(request.length) + pieces).await;
-            let (pieces, shards) = cut(scheme, chunk.parts).await?;
+            berth.reach(memory).await;
+            let cutting = wmall_tasks::blocking(move || cut(scheme, &chunk.parts));
+            let (pieces, shards) = cutting.await.map_err(RpcError::internal)??;
             relays.start(
                 &request,
                 scheme.piece_length(request.length),
@@ -331,8 +327,7 @@ async fn receive(
     let parts = progress::timeout(RECEIVE_TIMEOUT, receiving)
         .await
         .map_err(late)??;
-    let digest = request.shard.map_or(request.chunk.0, |s| s.digest);
-    if hasher.finish() != digest {
+    if hasher.finish() != expected_digest(request) {
         return Err(hash_mismatch());
     }
     held.iter().for_each(|last| relays.feed_all(last));
@@ -374,40 +369,55 @@ async fn read_body(
     check_length(received, length).map(|()| parts)
 }
 
-/// Erasure-codes a verified chunk into shards, on a blocking thread.
-async fn cut(scheme: Scheme, chunk: Vec<Bytes>) -> Result<(Vec<Bytes>, Vec<Shard>), RpcError> {
-    let cutting = move || {
-        let chunk_length = chunk.iter().map(Bytes::len).sum::<usize>() as u32;
-        let stripe = Stripe::new(scheme)
-            .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
-        let cut = stripe.cut_and_hash(&chunk).map_err(RpcError::internal)?;
-        Ok(cut
-            .into_iter()
-            .map(|(piece, digest)| {
-                (
-                    piece,
-                    Shard {
-                        digest,
-                        chunk_length,
-                    },
-                )
-            })
-            .unzip())
+/// Erasure-codes a verified chunk into shards.
+fn cut(scheme: Scheme, chunk: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Shard>), RpcError> {
+    let chunk_length = chunk.iter().map(Bytes::len).sum::<usize>() as u32;
+    let stripe =
+        Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
+
+    let cut = stripe.cut_and_hash(chunk).map_err(RpcError::internal)?;
+    let describe = |(piece, digest)| {
+        (
+            piece,
+            Shard {
+                digest,
+                chunk_length,
+            },
+        )
     };
-    wmall_tasks::blocking(cutting)
-        .await
-        .map_err(RpcError::internal)?
+    Ok(cut.into_iter().map(describe).unzip())
+}
+
+/// Whether this node has to encode the request's bytes.
+fn is_encoded_here(request: &PutRequest, scheme: Scheme) -> bool {
+    scheme.is_striped() && request.shard.is_none()
+}
+
+/// Returns the memory for the request's bytes, and for the shards that this node encodes from them.
+fn memory_needed(request: &PutRequest, scheme: Scheme) -> u64 {
+    let length = u64::from(request.length);
+    if is_encoded_here(request, scheme) {
+        length + scheme.stored_bytes(length)
+    } else {
+        length
+    }
+}
+
+/// Returns the hash that the request's bytes must have.
+fn expected_digest(request: &PutRequest) -> [u8; 32] {
+    request.shard.map_or(request.chunk.0, |shard| shard.digest)
 }
 
 /// Checks that a put has the right form. Clients send whole chunks; data nodes send replicas or shards,
-/// according to the pool's scheme.
+/// according to the pool's scheme. A gateway may send either.
 fn check_form(from: Role, request: &PutRequest, scheme: Scheme) -> Result<(), RpcError> {
     let wrong = |reason: &str| Err(RpcError::new(ErrorCode::BadRequest, reason));
     match request.shard {
-        Some(_) if from != Role::Data => Err(RpcError::new(
+        Some(_) if !matches!(from, Role::Data | Role::Gateway) => Err(RpcError::new(
             ErrorCode::Denied,
             "clients must send whole chunks, not shards",
         )),
+        Some(_) if !request.relay.is_empty() => wrong("a shard cannot be relayed"),
         Some(_) if !scheme.is_striped() => wrong("a replicated pool does not accept shards"),
         Some(shard) if scheme.piece_length(shard.chunk_length) != request.length => {
             wrong("the shard's length does not match the length of its chunk")
@@ -454,6 +464,7 @@ async fn write(
     cold: bool,
     certain: bool,
 ) -> Result<SignedReceipt, RpcError> {
+    let _writing = disk.shards_in_flight.begin(&header)?;
     let Some(there) = disk.locate(&header.key())? else {
         return disk.put(header, parts, crc, cold).await;
     };
@@ -543,10 +554,13 @@ mod tests {
         let disk = Arc::new(DiskStore::open(&config, ClusterId([1; 16])).unwrap());
         disk.set_id(DiskId(4));
         let digest = |content: &[u8]| *blake3::hash(content).as_bytes();
-        assert_eq!(
-            write_shard(&disk, b"staged first", false).await,
-            Ok(digest(b"staged first"))
+        let (first, concurrent) = tokio::join!(
+            write_shard(&disk, b"staged first", false),
+            write_shard(&disk, b"concurrent", false)
         );
+        assert_eq!(first, Ok(digest(b"staged first")));
+        assert_eq!(concurrent, Err(ErrorCode::BadReceipt));
+
         let relayed = write_shard(&disk, b"relayed", false).await;
         assert_eq!(
             (relayed, held(&disk)),

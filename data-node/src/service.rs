@@ -14,7 +14,7 @@ use wmall_proto::chunk::PieceDigest;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{
     AttestRequest, CallKind, CheckRequest, DataRequest, DoubtedPiece, ListRequest, MetadataRequest,
-    PieceCheck, Response, TopologyReply,
+    PieceCheck, PutRequest, Response, TopologyReply,
 };
 use wmall_proto::share::Bounds;
 use wmall_proto::{DiskId, ErrorCode, NodeName, Role, RpcError};
@@ -104,6 +104,16 @@ async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder
         .map_err(|e| e.hint("send fewer requests concurrently, and try again"))
 }
 
+/// Returns the bytes of a put that are content, and not parity or padding.
+fn content_bytes(put: &PutRequest) -> u64 {
+    let length = u64::from(put.length);
+    put.shard.map_or(length, |shard| {
+        u64::from(shard.chunk_length)
+            .saturating_sub(u64::from(put.slot) * length)
+            .min(length)
+    })
+}
+
 /// State shared by all RPC handlers.
 pub(crate) struct Service {
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
@@ -133,8 +143,8 @@ impl Service {
         }
 
         let written = match &request {
-            DataRequest::Put(put) => put.length.into(),
-            DataRequest::PutBatch(puts) => puts.iter().map(|put| u64::from(put.length)).sum(),
+            DataRequest::Put(put) => content_bytes(put),
+            DataRequest::PutBatch(puts) => puts.iter().map(content_bytes).sum(),
             _ => 0,
         };
         let answer = match request {

@@ -72,7 +72,7 @@ pub use topology::Topology;
 
 /// Newest version of the wire protocol. Earlier versions are also supported. A peer that supports none
 /// is rejected during ALPN negotiation, before any message is read.
-pub const PROTOCOL_VERSION: u16 = 3;
+pub const PROTOCOL_VERSION: u16 = 4;
 
 /// ALPN token of protocol version 1.
 pub const ALPN: &[u8] = b"wmall/1";

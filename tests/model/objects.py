@@ -1,9 +1,10 @@
 """Steps in which users write, lock, remove and restore objects."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
-from checks import check_bucket, check_file
+from checks import check_bucket, check_file, settle
 from failure import expect, require
 from reference import Version
 from registry import step
@@ -51,6 +52,29 @@ def s3_put(world, rng, bucket):
         headers["x-amz-object-lock-retain-until-date"] = "2100-01-01T00:00:00Z"
 
     if world.request("PUT", f"{bucket.name}/{name}", version.content, headers, bucket.can_replace(name)):
+        bucket.put(name, version)
+
+
+@step(buckets="plain locked sealed", weight=0.5, is_portable=True)
+def burst(world, rng, bucket):
+    """Concurrent uploads share batches, and large ones use TCP and direct shards. A data node dies meanwhile."""
+    settle(world)
+    sizes = [3000] * 6 + [450_000] * 3
+    versions = {f"burst/{n}": Version(rng.randbytes(size), began=time.time()) for n, size in enumerate(sizes)}
+    node = rng.choice(world.cluster.named("data"))
+
+    def upload(name):
+        world.request("PUT", f"{bucket.name}/{name}", versions[name].content)
+
+    with ThreadPoolExecutor(8) as pool:
+        uploads = pool.map(upload, versions)
+        world.cluster.control("kill", [node])
+        world.cluster.control("start", [node])
+        list(uploads)
+        bodies = pool.map(lambda name: world.request("GET", f"{bucket.name}/{name}").body, versions)
+
+    for (name, version), body in zip(versions.items(), bodies, strict=True):
+        expect(body == version.content, "concurrent uploads keep their bytes", name)
         bucket.put(name, version)
 
 

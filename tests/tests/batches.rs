@@ -127,7 +127,15 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     each_item_has_its_own_result(&cluster).await;
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     cluster.run(&["bucket", "create", "coded", "--pool", "rs"]);
-    round_trip(&client, "coded/", 0..40).await;
+    let before = singles();
+    round_trip(&client, "coded/", 0..300).await;
+    for (after, before) in singles().into_iter().zip(before) {
+        assert!(
+            after - before < 200,
+            "300 coded files took {} single calls",
+            after - before
+        );
+    }
 
     // A node that hangs, and one that sends wrong bytes, are failed over item by item.
     cluster.signal("data-1", Signal::STOP);
@@ -141,6 +149,14 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     cluster.signal("data-1", Signal::CONT);
     let _liar = ByzantineNode::instead_of(&cluster, "data-2", &["wrong-bytes"]);
     round_trip(&connect(&cluster.config()).await, "b/lied-", 1100..1300).await;
+
+    let coded = Vec::from_iter((0..60).map(|n| format!("coded/{n}")));
+    assert!(
+        get_all(&client, &coded)
+            .await
+            .into_iter()
+            .eq((0..60).map(|n| Ok(content(n))))
+    );
 }
 
 async fn each_item_has_its_own_result(cluster: &Cluster) {

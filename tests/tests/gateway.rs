@@ -4,6 +4,7 @@ mod clients;
 mod incidents;
 mod limits;
 mod sealed;
+mod shards;
 mod sharing;
 mod versions;
 

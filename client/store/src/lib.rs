@@ -11,6 +11,7 @@ mod combiner;
 mod config;
 mod delivery;
 mod deprecated;
+mod direct_shards;
 mod document;
 mod error;
 mod gateway;

@@ -24,7 +24,7 @@ const NEXT_STAGE_WITHIN: Duration = Duration::from_millis(2);
 /// batch's latency.
 const RETURN_WITHIN_BATCHES: u32 = 4;
 
-/// A small chunk of a replicated pool, waiting to be stored.
+/// A small chunk that waits to be stored.
 pub(crate) struct SmallPut {
     pub(crate) upload: UploadId,
     pub(crate) pool: PoolId,
@@ -40,7 +40,8 @@ pub(crate) struct Stored {
     pub(crate) outcome: PutOutcome,
 }
 
-/// A small chunk of a replicated pool, waiting to be read.
+/// A small chunk that waits to be read.
+#[derive(Clone, Copy)]
 pub(crate) struct SmallRead {
     pub(crate) pool: PoolId,
     pub(crate) chunk: ChunkId,

@@ -15,6 +15,7 @@ use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 
 use crate::bucket_cache::BucketCache;
 use crate::config::{CHAIN_ONLY, ClientConfig};
+use crate::direct_shards::DirectShards;
 use crate::error::ClientError;
 use crate::grants::Grants;
 use crate::map::{SlotTarget, TopologyCache};
@@ -82,6 +83,7 @@ pub(crate) struct ClientInner {
     pub(crate) members: Arc<Members>,
     pub(crate) map: Arc<TopologyCache>,
     pub(crate) running: Arc<Running>,
+    pub(crate) direct_shards: Arc<DirectShards>,
     pub(crate) uploads: Arc<Windows>,
     pub(crate) downloads: Arc<Windows>,
     /// Background tasks that renew the certificate and tick `running`.
@@ -209,6 +211,7 @@ impl Client {
             acting_for: None,
             grants: Grants::new(identity.peer().role),
             running,
+            direct_shards: DirectShards::new(identity.peer().role).into(),
             uploads: Arc::default(),
             downloads: Arc::default(),
             endpoint,
@@ -239,6 +242,7 @@ impl Client {
             members: members.clone(),
             map: map.clone(),
             running: running.clone(),
+            direct_shards: self.inner.direct_shards.clone(),
             uploads: self.inner.uploads.clone(),
             downloads: self.inner.downloads.clone(),
             tasks: tasks.clone(),

@@ -7,12 +7,14 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::task::JoinSet;
-use wmall_manifest::Manifest;
+use wmall_manifest::{Manifest, Stripe};
 use wmall_proto::attestation::Attestation;
-use wmall_proto::chunk::{ChunkView, PieceState, PieceView};
+use wmall_proto::chunk::{ChunkView, PieceState, PieceView, UNKNOWN_DIGEST};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::rpc::{AttestRequest, DataRequest, Query, QueryReply, Response};
-use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, NodeName, PoolId, RpcError, Topology};
+use wmall_proto::{
+    ChunkId, DiskId, ErrorCode, FileId, NodeName, PoolId, RpcError, Scheme, Topology,
+};
 use wmall_tasks::SpawnBoxed;
 
 use crate::error::ClientError;
@@ -303,21 +305,58 @@ impl ClientInner {
                 Err(_) => {}
             }
         }
-        // Valid shards only match their committed digests. Fetch the chunk to prove that they decode to it.
-        let proven = report.pieces_good >= scheme.needed() as u64 && !scheme.is_striped();
-        let readable = proven
-            || self
-                .fetch_chunk(pool, (chunk, origin), length)
-                .await
-                .is_ok();
-        if !readable {
-            report.unreadable = 1;
-            report.troubles.push(trouble(
-                None,
-                "too few pieces are readable to recover the chunk".into(),
-            ));
+
+        if scheme.is_striped() || report.pieces_good == 0 {
+            self.verify_content(
+                view,
+                scheme,
+                Wanted::copy(pool, (chunk, origin), length),
+                &mut report,
+            )
+            .await?;
         }
         Ok(report)
+    }
+
+    /// Reads a whole chunk. Valid shards only match their committed digests, so the chunk is also encoded again.
+    async fn verify_content(
+        self: &Arc<Self>,
+        view: &ChunkView,
+        scheme: Scheme,
+        whole: Wanted,
+        report: &mut VerifyReport,
+    ) -> Result<(), RpcError> {
+        let chunk = whole.chunk;
+        let trouble = |what: String| VerifyTrouble {
+            chunk,
+            node: None,
+            what,
+        };
+
+        let Ok(parts) = self
+            .fetch_chunk(whole.pool, (chunk, whole.origin), whole.length)
+            .await
+        else {
+            report.unreadable = 1;
+            report.troubles.push(trouble(
+                "too few pieces are readable to recover the chunk".into(),
+            ));
+            return Ok(());
+        };
+        let Ok(stripe) = Stripe::new(scheme) else {
+            return Ok(());
+        };
+
+        let shards = stripe.cut_and_hash(&parts).map_err(RpcError::internal)?;
+        for (slot, (committed, (_, right))) in view.digests.iter().zip(shards).enumerate() {
+            if ![right, UNKNOWN_DIGEST].contains(committed) {
+                report.pieces_bad += 1;
+                report.troubles.push(trouble(format!(
+                    "slot {slot} was encoded wrongly; move the file to another pool"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Requests a signed attestation that a slot's disk holds the piece, and verifies it with the disk's key

@@ -25,6 +25,11 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// retains them.
 const BACKFILL: UploadId = UploadId([0; 16]);
 
+/// The shards of a chunk, by slot.
+type Shards = Vec<Option<Vec<u8>>>;
+/// A shard, its CRC and its digest.
+type Rebuilt = Result<(Bytes, u32, PieceDigest), RpcError>;
+
 impl Backfiller {
     /// Obtains one piece and returns its receipt, with true if the piece was newly written.
     ///
@@ -190,7 +195,7 @@ impl Backfiller {
 
     /// Reconstructs a shard from as many other shards as the scheme needs, verifying each against its digest.
     /// Returns the shard, its CRC and its digest.
-    async fn rebuild(&self, piece: &MissingPiece) -> Result<(Bytes, u32, PieceDigest), RpcError> {
+    async fn rebuild(&self, piece: &MissingPiece) -> Rebuilt {
         let known = self.map.get();
         let unknown = || RpcError::not_found(format!("pool number {}", piece.pool.0));
         let scheme = known
@@ -211,7 +216,7 @@ impl Backfiller {
         let mut others = self.others(piece).await?;
         others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !known(*slot)));
         let mut waiting = others.into_iter().peekable();
-        let mut shards: Vec<Option<Vec<u8>>> = vec![None; scheme.width()];
+        let mut shards: Shards = vec![None; scheme.width()];
         // The slot's previous disk may still hold this shard, which saves reconstructing it.
         while let Some((slot, disk, target)) = waiting.next_if(|(slot, ..)| *slot == piece.slot) {
             let length = scheme.piece_length(piece.length);
@@ -262,21 +267,67 @@ impl Backfiller {
                 None => return Err(last),
             }
         }
-        let (piece, begun) = (piece.clone(), Instant::now());
-        let making = wmall_tasks::blocking(move || make(scheme, &piece, shards));
-        let made = making.await.map_err(RpcError::internal)?;
-        self.throttle(begun).await;
-        made
+
+        match self.compute(scheme, piece, shards, make).await {
+            // One input is wrong although it matches its committed digest.
+            Err(error) if error.code == ErrorCode::Corrupt => {
+                let all = self.read_all_shards(scheme, piece).await?;
+                self.compute(scheme, piece, all, make_despite_wrong_shard)
+                    .await
+            }
+            made => made,
+        }
     }
+
+    async fn read_all_shards(
+        &self,
+        scheme: Scheme,
+        piece: &MissingPiece,
+    ) -> Result<Shards, RpcError> {
+        let mut shards = vec![None; scheme.width()];
+        for (slot, disk, target) in self.others(piece).await? {
+            let reading = self.read(
+                &target,
+                piece,
+                (disk, Some(slot)),
+                scheme.piece_length(piece.length),
+            );
+            if let Ok((parts, _)) = reading.await {
+                shards[usize::from(slot)] = Some(parts.concat());
+            }
+        }
+        Ok(shards)
+    }
+
+    async fn compute(
+        &self,
+        scheme: Scheme,
+        piece: &MissingPiece,
+        shards: Shards,
+        method: fn(Scheme, &MissingPiece, Shards) -> Rebuilt,
+    ) -> Rebuilt {
+        let piece = piece.clone();
+        let begun = Instant::now();
+        let made = wmall_tasks::blocking(move || method(scheme, &piece, shards)).await;
+
+        self.throttle(begun).await;
+        made.map_err(RpcError::internal)?
+    }
+}
+
+fn make_despite_wrong_shard(scheme: Scheme, piece: &MissingPiece, mut shards: Shards) -> Rebuilt {
+    let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
+    if let Some(chunk) = stripe.join_verified(&shards, piece.chunk, piece.length) {
+        let right = stripe.cut(&chunk).map_err(RpcError::internal)?;
+        shards = right.iter().map(|shard| Some(shard.to_vec())).collect();
+    }
+
+    make(scheme, piece, shards)
 }
 
 /// Computes the missing shard from `shards` and verifies it. If its digest or that of an input is unknown,
 /// verifies the whole chunk against its id.
-fn make(
-    scheme: Scheme,
-    piece: &MissingPiece,
-    shards: Vec<Option<Vec<u8>>>,
-) -> Result<(Bytes, u32, PieceDigest), RpcError> {
+fn make(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> Rebuilt {
     let wanted = piece.digests[usize::from(piece.slot)];
     let used = |(slot, shard): (usize, &Option<Vec<u8>>)| {
         shard.is_some() && piece.digests.get(slot) == Some(&UNKNOWN_DIGEST)

@@ -17,6 +17,7 @@ use wmall_proto::rpc::DoubtedPiece;
 use wmall_proto::{DiskId, PgId, PoolId, RpcError};
 
 use super::index::{Index, IndexBatch, PieceState};
+use super::index_flusher::IndexFlusher;
 use super::piece::{Entry, KIND_TOMBSTONE, Tombstone};
 use super::sign::{DiskSigner, DueReceipt};
 use super::stats::DiskStats;
@@ -76,6 +77,7 @@ pub(super) struct IndexWriter {
     pub(super) journal: Arc<Journal>,
     pub(super) stats: Arc<DiskStats>,
     signer: Arc<DiskSigner>,
+    flusher: IndexFlusher,
     /// Sender for the writer's own queue, used by the completion callbacks of tombstone appends.
     pub(super) work: mpsc::Sender<IndexOp>,
     /// Pieces that compaction is moving. The value is true if the piece needs a tombstone when the move ends.
@@ -113,6 +115,7 @@ impl IndexWriter {
     ) -> Self {
         let (moving, batch) = (HashMap::new(), IndexBatch::default());
         Self {
+            flusher: IndexFlusher::new(index.reader(), stats.clone()),
             index,
             journal,
             stats,
@@ -143,7 +146,7 @@ impl IndexWriter {
             // No timer is needed: the commit feed wakes this thread every second.
             if flushed.elapsed() >= FLUSH_EVERY {
                 if self.index.counts.pieces < LARGE_INDEX {
-                    self.index.reader().flush();
+                    self.flusher.flush_soon();
                 }
                 flushed = Instant::now();
                 self.tombstones.append(&mut self.failed_tombstones);
@@ -256,8 +259,7 @@ impl IndexWriter {
             }
             IndexOp::Barrier(reply) => {
                 self.apply()?;
-                self.index.reader().flush();
-                let _ = reply.send(!self.stats.failed() && !self.index.reader().has_failed());
+                self.flusher.flush_and_reply(reply);
             }
             IndexOp::Retired(segment) => index.forget_segment(batch, segment),
             IndexOp::LossReported => {

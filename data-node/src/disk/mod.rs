@@ -4,10 +4,12 @@ mod bad_piece;
 mod compaction;
 mod error;
 mod index;
+mod index_flusher;
 mod index_writer;
 mod known_folders;
 mod piece;
 mod replay;
+mod shards_in_flight;
 mod sign;
 mod starts;
 mod stats;
@@ -21,6 +23,7 @@ pub(crate) use index::{PieceLocation, PieceState};
 pub(crate) use index_writer::is_honest;
 pub(crate) use known_folders::KnownFolders;
 pub(crate) use piece::PieceHeader;
+pub(crate) use sign::ShardSignature;
 pub(crate) use store::{
     DiskStore, Look, MAX_RELOCATION_RETRIES, NewPiece, RESERVED_FREE_BYTES, Usage, open_files,
 };

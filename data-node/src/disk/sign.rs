@@ -19,10 +19,20 @@ const NO_ID: u64 = u64::MAX;
 /// Channel that delivers a receipt, or `None` if the piece is gone or was superseded.
 pub(super) type ReceiptSender = oneshot::Sender<Result<Option<SignedReceipt>, RpcError>>;
 
+/// Whether the receipt for a shard may share its signature with others, which makes the receipt longer.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum ShardSignature {
+    /// The commit of a large file may carry sixteen receipts for each chunk, and has no room for longer ones.
+    Single,
+    /// For a batch, whose files have one chunk each.
+    Shared,
+}
+
 /// A receipt waiting to be signed, with the channel to deliver it on.
 pub(super) struct DueReceipt {
     pub(super) header: PieceHeader,
     pub(super) length: u32,
+    pub(super) shard_signature: ShardSignature,
     pub(super) sender: ReceiptSender,
 }
 
@@ -81,17 +91,18 @@ impl DiskSigner {
         Ok(self.receipt(header, length)?.sign(&self.cluster, &self.key))
     }
 
-    /// Signs and delivers a batch of receipts.
-    ///
-    /// Receipts for replicas share signatures. A shard's receipt is signed alone to keep it small, since a
-    /// commit may carry sixteen for each chunk.
+    /// Signs and delivers a batch of receipts. Those for replicas always share signatures.
     pub(super) fn sign_and_send(&self, due: Vec<DueReceipt>) {
         let mut batches: Vec<Vec<DueReceipt>> = Vec::new();
         for one in due {
-            let is_copy = |due: &DueReceipt| due.header.shard.is_none();
+            let may_share = |due: &DueReceipt| {
+                due.header.shard.is_none() || due.shard_signature == ShardSignature::Shared
+            };
             match batches.last_mut() {
                 Some(batch)
-                    if batch.len() < MAX_BATCH && is_copy(&one) && batch.iter().all(is_copy) =>
+                    if batch.len() < MAX_BATCH
+                        && may_share(&one)
+                        && batch.iter().all(may_share) =>
                 {
                     batch.push(one);
                 }

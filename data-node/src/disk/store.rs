@@ -28,6 +28,7 @@ use super::error::DiskError;
 use super::index::{Counts, Index, IndexReader, PieceLocation};
 use super::index_writer::{IndexOp, IndexWriter};
 use super::replay::replay;
+use super::shards_in_flight::ShardsInFlight;
 use super::sign::DiskSigner;
 use super::starts;
 use super::stats::DiskStats;
@@ -92,6 +93,7 @@ pub(crate) struct DiskStore {
     pub(crate) scrub_late_ms: AtomicU64,
     /// Limits how many puts may verify an existing piece concurrently.
     turns: Arc<Semaphore>,
+    pub(crate) shards_in_flight: ShardsInFlight,
     /// Dropped to stop the compactor.
     compacting: Option<mpsc::Sender<()>>,
     compactor: Option<JoinHandle<()>>,
@@ -214,6 +216,7 @@ impl DiskStore {
             work,
             journal,
             turns: Arc::new(Semaphore::new(verify::TURNS)),
+            shards_in_flight: ShardsInFlight::default(),
             compacting: None,
             compactor: None,
             index_writer: Some(index_writer),

@@ -19,10 +19,11 @@ use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Body, Endpoint, Holder, Target};
 
 use super::{
-    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, hash_mismatch, header_of,
-    placement, read_body, receipts_wanted, write,
+    PutHandler, RECEIVE_TIMEOUT, check_form, check_sender, conclude, cut, expected_digest,
+    hash_mismatch, header_of, is_encoded_here, memory_needed, placement, read_body,
+    receipts_wanted, write,
 };
-use crate::disk::{DiskStore, NewPiece};
+use crate::disk::{DiskStore, NewPiece, ShardSignature};
 use crate::relay::{RELAY_TIMEOUT, STRAGGLER_GRACE, local_timeout};
 use crate::topology_cache::TopologyView;
 
@@ -70,13 +71,22 @@ impl PutHandler {
         } else {
             &self.room
         };
-        let reservation = room.begin(holder, total as u64).await?;
+        let needs = requests
+            .iter()
+            .map(|request| match placement(&known, request) {
+                Ok((_, scheme)) => memory_needed(request, scheme),
+                Err(_) => request.length.into(),
+            });
+        let memory = needs.sum();
+        let reservation = room.begin(holder, memory).await?;
+
         let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the batch");
         let receiving = progress::timeout(
             RECEIVE_TIMEOUT,
             read_body(body, total, &reservation, |_| {}),
         );
         let mut data = Bytes::from(receiving.await.map_err(late)??.concat());
+        reservation.reach(memory).await;
         reservation.stop_growing();
 
         let (mut plan, mut items) = (Plan::default(), Vec::with_capacity(requests.len()));
@@ -130,39 +140,48 @@ impl PutHandler {
         check_limit("bytes per chunk", bytes.len(), MAX_PIECE_BYTES)?;
         let (row, scheme) = placement(known, request)?;
         check_form(from, request, scheme)?;
-        if scheme.is_striped() {
-            let reason = "a batch cannot carry chunks of an erasure-coded pool";
-            return Err(
-                RpcError::new(ErrorCode::Unsupported, reason).hint("send them in single puts")
-            );
-        }
         let disk = self.admit(row, request)?;
-        if ChunkId::of(&bytes) != request.chunk {
+        if ChunkId::of(&bytes).0 != expected_digest(request) {
             return Err(hash_mismatch());
         }
+
+        let cuts = is_encoded_here(request, scheme);
+        let (encoded, shards) = match cuts {
+            true => cut(scheme, std::slice::from_ref(&bytes))?,
+            false => Default::default(),
+        };
+        let piece_of = |slot: u8| match encoded.get(usize::from(slot)) {
+            Some(piece) => (piece.clone(), shards.get(usize::from(slot)).copied()),
+            None => (bytes.clone(), request.shard),
+        };
+
         let mut failures = Vec::new();
         let is_relayed =
             |(slot, _): &(u8, &DiskId)| *slot != request.slot && request.relay.contains(slot);
         for (slot, disk) in (0..).zip(&row.slots).filter(is_relayed) {
             match known.target(*disk) {
                 Ok(target) => {
+                    let (bytes, shard) = piece_of(slot);
                     let relayed = PutRequest {
                         slot,
+                        length: bytes.len() as u32,
                         relay: Vec::new(),
-                        shard: None,
+                        shard,
                         ..*request
                     };
                     let (_, pieces) = plan
                         .relays
                         .entry(target.node.clone())
                         .or_insert((target, Vec::new()));
-                    pieces.push(((index, slot), (relayed, bytes.clone())));
+                    pieces.push(((index, slot), (relayed, bytes)));
                 }
                 Err(error) => failures.push(SlotFailure { slot, error }),
             }
         }
+
+        let (bytes, shard) = piece_of(request.slot);
         let piece = NewPiece {
-            header: header_of(request, None),
+            header: header_of(request, shard),
             crc: crc32c::crc32c(&bytes),
             parts: vec![bytes],
             cold: !scheme.is_asked_first(&request.chunk, request.slot),
@@ -186,15 +205,21 @@ impl PutHandler {
 
 /// Writes the new pieces with one append. A piece that the disk already stores takes the path of a single put.
 async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> Results {
-    let is_new =
-        |(_, piece): &(PieceId, NewPiece)| matches!(disk.locate(&piece.header.key()), Ok(None));
+    let mut writing = Vec::new();
+    let is_new = |(_, piece): &(PieceId, NewPiece)| {
+        let begun = disk
+            .shards_in_flight
+            .begin(&piece.header)
+            .map(|guard| writing.push(guard));
+        begun.is_ok() && matches!(disk.locate(&piece.header.key()), Ok(None))
+    };
     let (new, stored): (Vec<_>, Vec<_>) = pieces.into_iter().partition(is_new);
     let (ids, new): (Vec<_>, Vec<_>) = new.into_iter().unzip();
     let appending = async {
         if new.is_empty() {
             Vec::new()
         } else {
-            disk.put_many(new).await
+            disk.put_many(new, ShardSignature::Shared).await
         }
     };
     let stamping = stored.into_iter().map(

@@ -6,8 +6,8 @@
 //! decoding.
 
 use bytes::Bytes;
-use wmall_proto::Scheme;
 use wmall_proto::chunk::PieceDigest;
+use wmall_proto::{ChunkId, Scheme};
 
 use crate::buffer_pool;
 use crate::erasure::{ErasureCode, gf256};
@@ -94,6 +94,22 @@ impl Stripe {
             .map(Bytes::from)
             .collect();
         Ok(clipped(data, length as usize))
+    }
+
+    /// Decodes a chunk from shards of which one may be wrong, by leaving out each in turn. Internal and unstable.
+    #[doc(hidden)]
+    pub fn join_verified(
+        &self,
+        pieces: &[Option<Vec<u8>>],
+        chunk: ChunkId,
+        length: u32,
+    ) -> Option<Vec<Bytes>> {
+        (0..=pieces.len()).rev().find_map(|left_out| {
+            let mut pieces = pieces.to_vec();
+            pieces.get_mut(left_out).map(Option::take);
+            let parts = self.join(pieces, length).ok()?;
+            (ChunkId::of(&parts.concat()) == chunk).then_some(parts)
+        })
     }
 
     /// Reconstructs the shard of `slot` from any `data` of the other shards.
@@ -294,5 +310,24 @@ mod tests {
             let last = slots[scheme.width() - 1];
             prop_assert_eq!(&stripe.rebuild(kept, length as u32, last).unwrap(), &pieces[last]);
         }
+    }
+
+    #[test]
+    fn stripe_is_joined_despite_one_missing_and_one_wrong_piece() {
+        let (scheme, bytes): (Scheme, Vec<u8>) = ("rs:4+2".parse().unwrap(), (0..=200).collect());
+        let cut = Stripe::new(scheme)
+            .unwrap()
+            .cut(&[Bytes::from(bytes.clone())])
+            .unwrap();
+        let mut pieces: Vec<_> = cut.iter().map(|piece| Some(piece.to_vec())).collect();
+        (pieces[0], pieces[2]) = (None, pieces[3].clone());
+        let join = |pieces: &[_]| {
+            Stripe::new(scheme)
+                .unwrap()
+                .join_verified(pieces, ChunkId::of(&bytes), 201)
+        };
+        assert_eq!(join(&pieces).unwrap().concat(), bytes);
+        pieces[5] = None;
+        assert_eq!(join(&pieces), None);
     }
 }

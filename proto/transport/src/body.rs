@@ -4,10 +4,10 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 
 use bytes::Bytes;
-use quinn::RecvStream;
 use wmall_proto::{ErrorCode, RpcError};
 
 use crate::progress::Meter;
+use crate::stream::RecvStream;
 
 /// The body of a request or response, read in parts as the network delivers them.
 pub struct Body {
@@ -31,10 +31,8 @@ impl Body {
     /// Returns the next part of at most `most` bytes, or `None` at the end of the body. Cancel-safe: dropping
     /// the future loses no data.
     pub async fn next_of(&mut self, most: usize) -> Result<Option<Bytes>, RpcError> {
-        match self.stream.read_chunk(most, true).await {
-            Ok(chunk) => Ok(chunk
-                .map(|c| c.bytes)
-                .inspect(|part| self.meter.add(part.len()))),
+        match self.stream.read(most).await {
+            Ok(part) => Ok(part.inspect(|part| self.meter.add(part.len()))),
             Err(error) => Err(RpcError::new(
                 ErrorCode::Unreachable,
                 format!("the peer stopped sending: {error}"),
@@ -47,7 +45,7 @@ impl Drop for Body {
     /// Consumes the end of the stream if it has arrived. If a stream is dropped before its end is read, quinn
     /// sends `STOP_SENDING`, which would cost every call one extra datagram and its acknowledgement.
     fn drop(&mut self) {
-        let end = pin!(self.stream.read_chunk(1, true));
+        let end = pin!(self.stream.read(1));
         // Any remaining bytes are unwanted, and quinn then tells the peer to stop.
         let _ = end.poll(&mut Context::from_waker(Waker::noop()));
     }

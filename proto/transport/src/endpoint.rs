@@ -17,6 +17,7 @@ use crate::pool::Pool;
 use crate::reset::ResetSecret;
 use crate::sockets::Sockets;
 use crate::target::Target;
+use crate::tcp_pool::TcpPool;
 use crate::{tls, tuning};
 
 /// Maximum number of incoming connection attempts that may wait to be accepted.
@@ -51,8 +52,9 @@ pub struct Endpoint {
     ca_fingerprint: [u8; 32],
     /// The revocation list. Every open connection is checked again whenever the list changes.
     pub(crate) revoked: Arc<watch::Sender<Arc<[Revocation]>>>,
-    pub(crate) server_tls: Option<Arc<quinn::crypto::rustls::QuicServerConfig>>,
+    pub(crate) server_tls: Option<tls::ServerTls>,
     pub(crate) pool: Arc<Pool>,
+    pub(crate) tcp: Arc<TcpPool>,
     /// The connections, calls and memory that each principal is using.
     pub(crate) holders: Holders,
 }
@@ -80,16 +82,16 @@ impl Endpoint {
         address: SocketAddr,
         identity: &Identity,
         credentials: Arc<Credentials>,
-        server_tls: Option<Arc<quinn::crypto::rustls::QuicServerConfig>>,
+        server_tls: Option<tls::ServerTls>,
     ) -> Result<Self, BindError> {
         let sockets = Sockets::bind(address, Some(ResetSecret::of(identity)));
         let sockets = sockets.map_err(|source| BindError::Socket { address, source })?;
         let small_buffers = sockets.small_buffers();
-        let client_tls = tls::client(identity, credentials.clone())?;
+        let (client_tls, connector) = tls::client(identity, credentials.clone())?;
         // This is only the default configuration. `serve` tunes each accepted connection for its peer.
         if let Some(tls) = &server_tls {
             sockets.serve(server_config(
-                tls,
+                &tls.quic,
                 address.ip(),
                 small_buffers,
                 tuning::FULL_WINDOW,
@@ -116,6 +118,7 @@ impl Endpoint {
         let (cluster, ca_fingerprint) = (identity.cluster(), identity.ca_fingerprint());
         let holders = Holders::default();
         Ok(Self {
+            tcp: TcpPool::new(connector, cluster, revoked.subscribe()),
             sockets,
             credentials,
             cluster,

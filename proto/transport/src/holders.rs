@@ -39,6 +39,14 @@ const CONNECTIONS: Bounds = Bounds {
     first: 16,
     reserve: 256,
 };
+/// Limits on TCP connections, each of which takes a file descriptor. Further calls use QUIC.
+const TCP_CONNECTIONS: Bounds = Bounds {
+    room: 112,
+    most: 48,
+    kept: 32,
+    first: 4,
+    reserve: 48,
+};
 /// Limits on calls in flight, from the first byte of the stream to the end of the response.
 const CALLS: Bounds = Bounds {
     room: 8192,
@@ -89,6 +97,7 @@ pub type Holder = Arc<Actor>;
 pub(crate) struct Holders {
     handshakes: Room<IpAddr>,
     connections: Room<Holder>,
+    tcp_connections: Room<Holder>,
     calls: Room<Holder>,
     headers: Room<Holder>,
     answers: Room<Holder>,
@@ -100,6 +109,7 @@ impl Default for Holders {
         Self {
             handshakes: Room::new(HANDSHAKES),
             connections: Room::new(CONNECTIONS),
+            tcp_connections: Room::new(TCP_CONNECTIONS),
             calls: Room::new(CALLS),
             headers: Room::new(HEADERS),
             answers: Room::new(ANSWERS),
@@ -131,6 +141,10 @@ impl Holders {
         ]
     }
 
+    pub(crate) fn tcp_connections(&self) -> (u64, u64) {
+        self.tcp_connections.filled()
+    }
+
     pub(crate) fn handshakes(&self) -> &Room<IpAddr> {
         &self.handshakes
     }
@@ -155,6 +169,12 @@ impl Client {
             .try_take(self.holder.clone(), self.privileged, 1)?;
         let (own, all) = self.connections();
         Ok((place, own, all))
+    }
+
+    pub(crate) fn connect_tcp(&self) -> Result<Reservation<Holder>, Refusal> {
+        self.holders
+            .tcp_connections
+            .try_take(self.holder.clone(), self.privileged, 1)
     }
 
     /// Returns this principal's connection count and the total count.

@@ -1,4 +1,5 @@
-//! RPC between the processes of a cluster, over QUIC with mutual TLS. Each call uses one stream.
+//! RPC between the processes of a cluster, over QUIC with mutual TLS. Each call uses one stream. Within a site, a
+//! call with a large body uses a TCP connection instead, if one is ready (`tcp_pool.rs`).
 //!
 //! A request is a frame (a length and an encoded [`wmall_proto::rpc::Request`]), optionally followed by a
 //! body of bulk bytes. The response has the same form. The role in the caller's certificate is checked here,
@@ -41,7 +42,10 @@ mod room;
 mod serve;
 mod socket;
 mod sockets;
+mod stream;
 mod target;
+mod tcp_framing;
+mod tcp_pool;
 #[cfg(test)]
 mod testing;
 mod tls;

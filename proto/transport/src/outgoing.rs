@@ -4,7 +4,6 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quinn::{ReadError, RecvStream, SendStream, WriteError};
 use tracing::Span;
 use wmall_proto::rpc::{Request, Response};
 use wmall_proto::{ErrorCode, Role, RpcError, codec};
@@ -15,6 +14,7 @@ use crate::endpoint::Endpoint;
 use crate::measure::allowance;
 use crate::pool::connection_error;
 use crate::progress::{self, Meter};
+use crate::stream::{RecvStream, SendStream, StreamError};
 use crate::target::Target;
 use crate::tls::version;
 
@@ -103,10 +103,15 @@ impl Endpoint {
         let _frame = Frame::with_peer(request.kind().as_str(), target.node.as_str());
         let opening = pin!(async {
             let connection = self.pool.get(target).await?;
-            let streams = connection
+            if let Some(streams) = self.tcp.open(target, &connection, request) {
+                return Ok((connection, streams));
+            }
+
+            let (send, receive) = connection
                 .open_bi()
                 .await
                 .map_err(|e| connection_error(target, &e))?;
+            let streams = (SendStream::Quic(send), RecvStream::Quic(receive));
             Ok::<_, RpcError>((connection, streams))
         });
         let limit = if target.address.is_loopback() {
@@ -189,6 +194,11 @@ impl Awaited {
 }
 
 impl Call {
+    #[cfg(test)]
+    pub(crate) fn is_on_tcp(&self) -> bool {
+        matches!(self.send, SendStream::Tcp(_))
+    }
+
     /// Returns the estimated round-trip time to the peer.
     pub fn round_trip(&self) -> Duration {
         self.round_trip
@@ -203,7 +213,7 @@ impl Call {
             ..
         } = self;
         awaited.trusted_until += Duration::from_secs_f64(part.len() as f64 / MIN_BYTES_PER_SECOND);
-        let mut writing = pin!(send.write_chunk(part));
+        let mut writing = pin!(send.write_all(part));
         let written = tokio::select! {
             biased;
             written = &mut writing => written,
@@ -212,13 +222,13 @@ impl Call {
                 tokio::time::timeout(awaited.timeout, writing).await.map_err(|_| late(target))?
             }
         };
-        written.map_err(|e| not_written(target, e))
+        written.map_err(|e| broken(target, &e))
     }
 
     /// Ends the request body and waits for the response.
     pub async fn finish(mut self) -> Result<Reply, RpcError> {
         // The response is still readable if the peer has already stopped the stream.
-        let _ = self.send.finish();
+        self.send.finish();
         let Self {
             target,
             mut awaited,
@@ -254,12 +264,10 @@ async fn read_part(
     most: usize,
     target: &Target,
 ) -> Result<Bytes, RpcError> {
-    match receive.read_chunk(most, true).await {
-        Ok(Some(chunk)) => Ok(chunk.bytes),
-        Ok(None) => Err(broken(target, &"the response is truncated")),
-        Err(ReadError::ConnectionLost(lost)) => Err(connection_error(target, &lost)),
-        Err(other) => Err(broken(target, &other)),
-    }
+    receive
+        .read_more(most)
+        .await
+        .map_err(|e| broken(target, &e))
 }
 
 fn late(target: &Target) -> RpcError {
@@ -272,16 +280,13 @@ fn late(target: &Target) -> RpcError {
     )
 }
 
-/// Converts a write error. If the connection was lost, reports the peer's close reason, which is more
+/// Converts a stream's error. If the connection was lost, reports the peer's close reason, which is more
 /// informative.
-fn not_written(target: &Target, error: WriteError) -> RpcError {
-    match error {
-        WriteError::ConnectionLost(lost) => connection_error(target, &lost),
-        other => broken(target, &other),
+fn broken(target: &Target, error: &StreamError) -> RpcError {
+    if let Some(lost) = error.close_reason() {
+        return connection_error(target, lost);
     }
-}
 
-fn broken(target: &Target, error: &dyn std::fmt::Display) -> RpcError {
     let reason = format!("{} at {}: {error}", target.node, target.address);
     RpcError::new(ErrorCode::Unreachable, reason)
 }

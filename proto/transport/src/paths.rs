@@ -11,6 +11,7 @@ use wmall_proto::{Address, ErrorCode, NodeName, Role};
 use crate::endpoint::Endpoint;
 use crate::measure::{NOISE, allowance, path_of};
 use crate::target::Target;
+use crate::tls::{DATA_PATH_VERSION, version};
 
 /// How long a caller waits for any of several nodes to connect.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -107,6 +108,22 @@ impl Endpoint {
             .filter_map(|target| Some(allowance(&self.pool.connected(target)?)))
             .max()
             .unwrap_or_default()
+    }
+
+    /// Returns whether all these data nodes are known to accept a gateway's shards, and batches for erasure-coded pools.
+    /// Unconnected nodes are dialled in the background. Internal and unstable.
+    #[doc(hidden)]
+    pub fn have_coded_paths<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> bool {
+        let mut have_all = true;
+        for target in targets {
+            let connection = self.pool.connected(target);
+            if connection.is_none() {
+                self.pool.dial_in_background(target);
+            }
+            have_all &=
+                connection.is_some_and(|connection| version(&connection) >= DATA_PATH_VERSION);
+        }
+        have_all
     }
 
     /// Dials a target unless it is connected. Internal and unstable.

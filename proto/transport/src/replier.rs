@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quinn::SendStream;
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, RpcError, codec};
 
 use crate::holders::{Answers, FREE_ANSWER, READER_STALL_TIMEOUT};
 use crate::progress::{self, Meter, Progress};
+use crate::stream::SendStream;
 
 /// Bytes per second at which a caller must read a large response header. quinn does not show how much of a finished
 /// stream is acknowledged.
@@ -94,16 +94,18 @@ impl Replier {
             }
         }
         let limit = READER_STALL_TIMEOUT + Duration::from_secs(frame.len() as u64 / SLOWEST_READER);
-        if self.write(frame).await.is_err() || self.send.finish().is_err() {
+        if self.write(frame).await.is_err() {
             return;
         }
+        self.send.finish();
+
         // Keep the reservation until the peer acknowledges the data, which stays in memory until then.
         if place.is_some()
-            && tokio::time::timeout(limit, self.send.stopped())
+            && tokio::time::timeout(limit, self.send.released())
                 .await
                 .is_err()
         {
-            let _ = self.send.reset(NOT_READ.into());
+            self.send.reset(NOT_READ);
         }
     }
 
@@ -125,15 +127,15 @@ impl Replier {
     pub async fn write(&mut self, mut part: Bytes) -> Result<(), RpcError> {
         let mut meter = Meter::default();
         while !part.is_empty() {
-            let writing = self.send.write_chunks(std::slice::from_mut(&mut part));
+            let writing = self.send.write_some(&mut part);
             match tokio::time::timeout(READER_STALL_TIMEOUT, writing).await {
-                Ok(Ok(written)) => meter.add(written.bytes),
+                Ok(Ok(written)) => meter.add(written),
                 Ok(Err(error)) => {
                     let reason = format!("the caller disconnected: {error}");
                     return Err(RpcError::new(ErrorCode::Unreachable, reason));
                 }
                 Err(_) => {
-                    let _ = self.send.reset(NOT_READ.into());
+                    self.send.reset(NOT_READ);
                     let reason = format!(
                         "the caller read nothing of the response for {READER_STALL_TIMEOUT:?}"
                     );
@@ -146,14 +148,14 @@ impl Replier {
 
     /// Ends the response body.
     pub fn finish(mut self) {
-        let _ = self.send.finish();
+        self.send.finish();
     }
 
     /// Sends `error` if no header has been sent yet. Otherwise resets the stream, so that the caller knows
     /// the response is incomplete.
     pub async fn refuse(mut self, error: RpcError) {
         if self.started {
-            let _ = self.send.reset(1u32.into());
+            self.send.reset(1);
         } else {
             self.send(Err(error)).await;
         }

@@ -6,11 +6,13 @@
 //! connection's flow control windows are sized once its principal is known, and resized as other connections
 //! open and close (`tuning.rs`).
 
+mod tcp;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{ConnectionError, RecvStream, TransportErrorCode, VarInt};
+use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -31,6 +33,7 @@ use crate::pool::{CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_T
 use crate::progress::{self, Meter};
 use crate::replier::{NOT_READ, Replier};
 use crate::room::{Reservation, Room};
+use crate::stream::{RecvStream, SendStream};
 use crate::tuning::{FIRST_WINDOW, first_window_of, window_of};
 
 /// Bytes of a request header that are reserved at a time, before they are read.
@@ -86,6 +89,15 @@ pub struct Incoming {
 }
 
 impl Endpoint {
+    fn serving<H>(&self, handler: &Arc<H>) -> Serving<H> {
+        Serving {
+            cluster: self.cluster(),
+            revoked: self.revoked.subscribe(),
+            holders: self.holders.clone(),
+            handler: handler.clone(),
+        }
+    }
+
     /// Serves calls until the endpoint is closed.
     pub async fn serve<H: Handler>(&self, handler: Arc<H>) {
         while let Some(incoming) = self.sockets.main.accept().await {
@@ -105,17 +117,12 @@ impl Endpoint {
             };
             let Some(tls) = &self.server_tls else { return };
             let config = server_config(
-                tls,
+                &tls.quic,
                 incoming.remote_address().ip(),
                 self.sockets.small_buffers(),
                 FIRST_WINDOW,
             );
-            let serving = Serving {
-                cluster: self.cluster(),
-                revoked: self.revoked.subscribe(),
-                holders: self.holders.clone(),
-                handler: handler.clone(),
-            };
+            let serving = self.serving(&handler);
             wmall_tasks::spawn(async move {
                 let from = source(incoming.remote_address().ip());
                 let place = match unvalidated {
@@ -197,6 +204,29 @@ struct Serving<H> {
 }
 
 impl<H: Handler> Serving<H> {
+    /// Charges a call to its principal at once, and returns the work that serves or rejects it.
+    fn call(
+        &self,
+        peer: &Peer,
+        client: &Client,
+        replier: Replier,
+        receive: RecvStream,
+    ) -> impl Future<Output = ()> + use<H> {
+        let caller = client.call().map(|place| Caller {
+            peer: peer.clone(),
+            client: client.clone(),
+            _place: place,
+        });
+        let handler = self.handler.clone();
+
+        async move {
+            match caller {
+                Ok(caller) => serve_call_in_time(replier, receive, caller, handler).await,
+                Err(busy) => refuse_call(replier, receive, busy).await,
+            }
+        }
+    }
+
     /// Serves calls until the peer disconnects or its certificate expires or is revoked.
     async fn connection(mut self, connection: quinn::Connection) {
         let Some(peer) = peer_of(&connection).filter(|p| p.cluster == self.cluster) else {
@@ -228,15 +258,8 @@ impl<H: Handler> Serving<H> {
             tokio::select! {
                 stream = connection.accept_bi() => {
                     let Ok((send, receive)) = stream else { break };
-                    let replier = Replier::new(send, client.answers(), reports_progress);
-                    match client.call() {
-                        Ok(place) => {
-                            let caller = Caller { peer: peer.clone(), client: client.clone(), _place: place };
-                            let handler = self.handler.clone();
-                            calls.spawn_boxed(serve_call_in_time(replier, receive, caller, handler));
-                        }
-                        Err(busy) => drop(calls.spawn_boxed(refuse_call(replier, receive, busy))),
-                    }
+                    let replier = Replier::new(SendStream::Quic(send), client.answers(), reports_progress);
+                    calls.spawn_boxed(self.call(&peer, &client, replier, RecvStream::Quic(receive)));
                 }
                 Some(_) = calls.join_next() => {}
                 _ = self.revoked.changed() => {}
@@ -281,8 +304,8 @@ struct Caller {
 }
 
 /// Rejects a call that exceeds a limit, without reading its request.
-async fn refuse_call(replier: Replier, mut receive: RecvStream, busy: RpcError) {
-    let _ = receive.stop(NOT_READ.into());
+async fn refuse_call(replier: Replier, receive: RecvStream, busy: RpcError) {
+    receive.stop(NOT_READ);
     let _ = tokio::time::timeout(REJECT_TIMEOUT, replier.send(Err(busy))).await;
 }
 
@@ -402,16 +425,12 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
             bytes.reserve_exact(step);
             room += step;
         }
-        let chunk = receive
-            .read_chunk(length.min(room) - bytes.len(), true)
-            .await;
-        match chunk.map_err(|e| bad(e.to_string()))? {
-            Some(chunk) => {
-                meter.add(chunk.bytes.len());
-                bytes.extend_from_slice(&chunk.bytes);
-            }
-            None => return Err(bad("the request is truncated".into())),
-        }
+        let part = receive
+            .read_more(length.min(room) - bytes.len())
+            .await
+            .map_err(|e| bad(e.to_string()))?;
+        meter.add(part.len());
+        bytes.extend_from_slice(&part);
     }
     let request = codec::decode(&bytes).map_err(|e| bad(e.to_string()))?;
     Ok(Header {

@@ -11,6 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 use wmall_proto::join::JOIN_ALPN;
 use wmall_proto::{ALPN, Role, TRACED_ALPN, WIDE_AREA_ALPN};
 
@@ -18,6 +19,23 @@ use crate::credentials::Credentials;
 use crate::error::TlsError;
 use crate::identity::{Identity, Peer};
 use crate::provider::provider;
+
+/// The version of the wire protocol from which data nodes may listen on TCP, and accept a gateway's shards and batches
+/// for erasure-coded pools.
+pub(crate) const DATA_PATH_VERSION: u16 = 4;
+const DATA_PATH_ALPN: &[u8] = b"wmall/4";
+const TCP_ALPN: &[u8] = b"wmall-tcp/1";
+
+#[derive(Clone)]
+pub(crate) struct ServerTls {
+    pub(crate) quic: Arc<QuicServerConfig>,
+    pub(crate) tcp: TlsAcceptor,
+}
+
+/// Returns the identity in the certificate of a TCP connection's peer.
+pub(crate) fn tcp_peer(connection: &rustls::CommonState) -> Option<Peer> {
+    Peer::of_certificate(connection.peer_certificates()?.first()?).ok()
+}
 
 fn roots(ca: &CertificateDer<'static>) -> Result<Arc<RootCertStore>, rustls::Error> {
     let mut roots = RootCertStore::empty();
@@ -27,7 +45,9 @@ fn roots(ca: &CertificateDer<'static>) -> Result<Arc<RootCertStore>, rustls::Err
 
 /// Returns the ALPN protocols that this release supports, newest first.
 fn protocols() -> Vec<Vec<u8>> {
-    vec![WIDE_AREA_ALPN.to_vec(), TRACED_ALPN.to_vec(), ALPN.to_vec()]
+    [DATA_PATH_ALPN, WIDE_AREA_ALPN, TRACED_ALPN, ALPN]
+        .map(Vec::from)
+        .into()
 }
 
 /// Returns the version of the wire protocol that a connection has negotiated.
@@ -36,6 +56,7 @@ pub(crate) fn version(connection: &quinn::Connection) -> u16 {
         .handshake_data()
         .and_then(|data| data.downcast::<HandshakeData>().ok());
     match data.and_then(|data| data.protocol).as_deref() {
+        Some(DATA_PATH_ALPN) => DATA_PATH_VERSION,
         Some(WIDE_AREA_ALPN) => 3,
         Some(TRACED_ALPN) => 2,
         _ => 1,
@@ -45,17 +66,17 @@ pub(crate) fn version(connection: &quinn::Connection) -> u16 {
 fn without_resumption(
     mut config: rustls::ServerConfig,
     protocols: Vec<Vec<u8>>,
-) -> Result<Arc<QuicServerConfig>, TlsError> {
+) -> Arc<rustls::ServerConfig> {
     config.alpn_protocols = protocols;
     config.send_tls13_tickets = 0;
     config.max_early_data_size = 0;
-    Ok(Arc::new(QuicServerConfig::try_from(config)?))
+    Arc::new(config)
 }
 
 pub(crate) fn server(
     identity: &Identity,
     credentials: Arc<Credentials>,
-) -> Result<Arc<QuicServerConfig>, TlsError> {
+) -> Result<ServerTls, TlsError> {
     let provider = Arc::new(provider());
     let roots = roots(&identity.ca)?;
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build()?;
@@ -63,13 +84,17 @@ pub(crate) fn server(
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(credentials);
-    without_resumption(config, protocols())
+
+    Ok(ServerTls {
+        quic: Arc::new(without_resumption(config.clone(), protocols()).try_into()?),
+        tcp: without_resumption(config, vec![TCP_ALPN.to_vec()]).into(),
+    })
 }
 
 pub(crate) fn client(
     identity: &Identity,
     credentials: Arc<Credentials>,
-) -> Result<Arc<QuicClientConfig>, TlsError> {
+) -> Result<(Arc<QuicClientConfig>, TlsConnector), TlsError> {
     let mut config = rustls::ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_root_certificates(roots(&identity.ca)?)
@@ -77,7 +102,10 @@ pub(crate) fn client(
     config.alpn_protocols = protocols();
     config.resumption = Resumption::disabled();
     config.enable_early_data = false;
-    Ok(Arc::new(QuicClientConfig::try_from(config)?))
+    let quic = QuicClientConfig::try_from(config.clone())?;
+
+    config.alpn_protocols = vec![TCP_ALPN.to_vec()];
+    Ok((Arc::new(quic), Arc::new(config).into()))
 }
 
 /// Builds the TLS configuration of the join port. It requests no client certificate, and appends the CA
@@ -91,7 +119,9 @@ pub(crate) fn join_server(identity: &Identity) -> Result<Arc<QuicServerConfig>, 
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
-    without_resumption(config, vec![JOIN_ALPN.to_vec()])
+    Ok(Arc::new(
+        without_resumption(config, vec![JOIN_ALPN.to_vec()]).try_into()?,
+    ))
 }
 
 pub(crate) fn join_client(ca_fingerprint: [u8; 32]) -> Result<Arc<QuicClientConfig>, TlsError> {

@@ -356,7 +356,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
             sizes.start()
         ));
     }
-    intake.verify(&HeaderMap::new(), &mut stored)?;
+    intake.verify(&HeaderMap::new(), &mut stored).await?;
     let (summary, version) = intake
         .writer
         .finish_version(Purpose::Object, stored.clone(), properties)

@@ -3,6 +3,7 @@
 //! An upload grows with spare memory. Without any, it waits once for enough to finish with, so that uploads with half-filled
 //! chunks cannot block each other.
 
+use bytes::Bytes;
 use futures_util::StreamExt;
 use http::HeaderMap;
 use s3s::dto::StreamingBlob;
@@ -12,6 +13,7 @@ use wmall_proto::attributes::Attributes;
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::ids::to_hex;
 
+use super::hashing::BodyHasher;
 use crate::aws_chunked::is_chunked;
 use crate::callers::Caller;
 use crate::conditions::header;
@@ -29,7 +31,7 @@ pub(super) struct Intake<'a> {
     pub(super) writer: ObjectWriter,
     pub(super) received: u64,
     caller: &'a Caller,
-    digests: Option<Digests>,
+    hasher: BodyHasher,
     lease: Lease,
     /// The memory with which this upload can finish, and whether the lease has it.
     enough: u64,
@@ -53,14 +55,14 @@ impl<'a> Intake<'a> {
             writer,
             received: 0,
             caller,
-            digests: Some(digests),
+            hasher: BodyHasher::new(digests),
             lease,
             enough,
             is_assured: false,
         })
     }
 
-    pub(super) async fn write(&mut self, bytes: &[u8]) -> S3Result {
+    pub(super) async fn write(&mut self, bytes: &Bytes) -> S3Result {
         self.caller.pace(bytes.len()).await?;
         let needed = self.writer.memory_after(bytes.len()) as u64;
         if !self.lease.resize(if self.is_assured {
@@ -68,6 +70,7 @@ impl<'a> Intake<'a> {
         } else {
             needed
         }) {
+            self.hasher.release_memory().await?;
             self.writer.flush().await.s3()?;
             if !self.is_assured {
                 self.lease = self.caller.memory.take(self.enough, RESUME_WAIT).await?;
@@ -75,19 +78,17 @@ impl<'a> Intake<'a> {
             }
         }
         self.received += bytes.len() as u64;
-        self.digests
-            .iter_mut()
-            .for_each(|digests| digests.update(bytes));
+        self.hasher.update(bytes, &self.caller.memory).await?;
         self.writer.write(bytes).await.s3()
     }
 
     /// Verifies the body, and adds its ETag and checksum to `stored`.
-    pub(super) fn verify(&mut self, trailers: &HeaderMap, stored: &mut Attributes) -> S3Result {
-        let (md5, sum) = self
-            .digests
-            .take()
-            .ok_or_else(|| s3_error!(InternalError))?
-            .finish(trailers)?;
+    pub(super) async fn verify(
+        &mut self,
+        trailers: &HeaderMap,
+        stored: &mut Attributes,
+    ) -> S3Result {
+        let (md5, sum) = self.hasher.finish().await?.finish(trailers)?;
         stored.etag = to_hex(&md5);
         crate::attributes::add_checksum(stored, sum);
         Ok(())
@@ -137,11 +138,8 @@ pub(super) async fn receive<'a>(
             "the body does not have the {length} bytes of {name}"
         ));
     }
-    intake.verify(
-        &trailers
-            .and_then(|trailers| trailers.take())
-            .unwrap_or_default(),
-        stored,
-    )?;
+
+    let trailers = trailers.and_then(|trailers| trailers.take());
+    intake.verify(&trailers.unwrap_or_default(), stored).await?;
     Ok(intake)
 }

@@ -5,6 +5,7 @@ mod buckets;
 mod completion;
 mod deletion;
 pub(crate) mod form;
+mod hashing;
 mod intake;
 mod lifecycle;
 mod listing;

@@ -23,9 +23,22 @@ struct Placed {
 }
 
 impl ClientInner {
+    /// Returns whether all responsive nodes of the chunk's replica set accept shards in a batch.
+    fn accepts_coded_batch(&self, put: &SmallPut) -> bool {
+        let topology = self.map.topology();
+        topology
+            .row_of(put.pool, &put.chunk)
+            .is_some_and(|(_, row)| {
+                let slots = self.map.slots(&topology, row);
+                let responsive = slots.iter().filter(|slot| !slot.silent);
+                self.endpoint
+                    .have_coded_paths(responsive.map(|slot| &slot.target))
+            })
+    }
+
     /// Stores a small chunk in a batch, unless it should be sent alone.
     pub(crate) async fn put_in_batch(self: &Arc<Self>, put: SmallPut) -> Joined<Stored> {
-        if !self.map.is_replicated(put.pool) {
+        if !self.map.is_replicated(put.pool) && !self.accepts_coded_batch(&put) {
             return Joined::Single { _in_flight: None };
         }
         let bytes = put.bytes.len();

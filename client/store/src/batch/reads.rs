@@ -1,20 +1,21 @@
-//! Reads small chunks from data nodes in batches. Each chunk is verified against its id.
+//! Reads small chunks from data nodes in batches. Each chunk is verified against its id. In an erasure-coded pool, a
+//! batch reads only the data shards, and leaves reconstruction to single reads.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all, try_join_all};
+use tokio::sync::oneshot;
+use wmall_proto::grant::Pass;
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{DataRequest, ReadRequest, Response};
-use wmall_proto::{ChunkId, ErrorCode, NodeName, RpcError};
-use wmall_transport::Body;
-use wmall_transport::progress;
+use wmall_proto::{ChunkId, ErrorCode, RpcError};
+use wmall_transport::{Body, Target, progress};
 
 use crate::combiner::{Caller, Joined};
 use crate::grants::showing;
-use crate::map::SlotTarget;
 use crate::queues::SmallRead;
 use crate::store::{ClientInner, unexpected};
 
@@ -23,92 +24,134 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node may send only a trickle.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A chunk, with the slot to read it from.
-struct Placed {
-    read: SmallRead,
-    caller: Caller<Bytes>,
-    slot: SlotTarget,
+/// A replica or a shard to read.
+struct PieceRead {
+    request: ReadRequest,
+    pass: Option<Pass>,
+    bytes: oneshot::Sender<Vec<u8>>,
 }
 
 impl ClientInner {
     /// Reads a small chunk in a batch, unless it should be read alone.
     pub(crate) async fn read_in_batch(self: &Arc<Self>, read: SmallRead) -> Joined<Bytes> {
-        if !self.map.is_replicated(read.pool) {
-            return Joined::Single { _in_flight: None };
-        }
         let bytes = read.length as usize;
         self.combine(&self.queues.reads, (read, bytes), send).await
     }
 }
 
-async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
+/// Returns the reads whose bytes make up a chunk, or `None` if the chunk has to be read alone.
+async fn plan(store: &ClientInner, read: &SmallRead) -> Option<Vec<(Target, ReadRequest)>> {
     let topology = store.map.topology();
-    let places = |read: &SmallRead| {
-        let (_, row) = topology.row_of(read.pool, &read.chunk)?;
-        let first = topology
-            .pools
-            .get(&read.pool)?
-            .pool
-            .scheme
-            .first_slot(&read.chunk);
-        Some(store.map.places(&topology, row, first))
+    let (_, row) = topology.row_of(read.pool, &read.chunk)?;
+    let scheme = topology.pools.get(&read.pool)?.pool.scheme;
+
+    let places = store
+        .map
+        .places(&topology, row, scheme.first_slot(&read.chunk));
+    let mut places = store.nearest_first(places).await;
+    places.retain(|place| !place.silent);
+
+    let piece = |number: u8| {
+        let slot = scheme.is_striped().then_some(number);
+        let mut preferred = places.iter().take(scheme.needed());
+        let place = preferred.find(|place| slot.is_none_or(|slot| slot == place.slot))?;
+        let request = ReadRequest {
+            pool: read.pool,
+            chunk: read.chunk,
+            disk: Some(place.disk),
+            slot,
+            offset: 0,
+            length: scheme.piece_length(read.length),
+        };
+        Some((place.target.clone(), request))
     };
-    let mut groups: BTreeMap<NodeName, Vec<Placed>> = BTreeMap::new();
-    for (read, caller) in calls {
-        let slots = store.nearest_first(places(&read).unwrap_or_default()).await;
-        if let Some(slot) = slots.into_iter().find(|slot| !slot.silent) {
-            groups
-                .entry(slot.target.node.clone())
-                .or_default()
-                .push(Placed { read, caller, slot });
-        }
-    }
-    // The single reads that follow a failure decide whether the node is down, slow or corrupt.
-    join_all(
-        groups
-            .into_values()
-            .map(|group| progress::timeout(TIMEOUT, read_group(&store, group))),
-    )
-    .await;
+    (0..scheme.needed() as u8).map(piece).collect()
 }
 
-/// Reads chunks from one node, and passes on those that arrive intact.
-async fn read_group(store: &ClientInner, group: Vec<Placed>) -> Result<(), RpcError> {
-    let request = |Placed { read, slot, .. }: &Placed| {
-        let &SmallRead {
-            pool,
-            chunk,
-            length,
-            ..
-        } = read;
-        ReadRequest {
-            pool,
-            chunk,
-            disk: Some(slot.disk),
-            slot: None,
-            offset: 0,
-            length,
-        }
+/// Returns the time after which a chunk is read alone, with hedging. Within a site, a chunk that needs several disks
+/// does not wait long for the slowest.
+fn longest_wait(store: &ClientInner, reads: &[(Target, ReadRequest)]) -> Duration {
+    const MIN_WAIT: Duration = Duration::from_millis(100);
+    let is_near = || {
+        store
+            .endpoint
+            .allowance(reads.iter().map(|(target, _)| target))
+            .is_zero()
     };
-    let passes = group.iter().filter_map(|placed| placed.read.pass);
+
+    match reads {
+        [(_, shard), _, ..] if is_near() => MIN_WAIT.max(2 * store.map.hedge_delay(shard.length)),
+        _ => Duration::MAX,
+    }
+}
+
+async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
+    let mut groups: HashMap<Target, Vec<PieceRead>> = HashMap::new();
+    let mut chunks = Vec::new();
+    for (read, caller) in calls {
+        let Some(requests) = plan(&store, &read).await else {
+            continue;
+        };
+        let wait = longest_wait(&store, &requests);
+        let pieces = requests.into_iter().map(|(target, request)| {
+            let (bytes, piece) = oneshot::channel();
+            groups.entry(target).or_default().push(PieceRead {
+                request,
+                pass: read.pass,
+                bytes,
+            });
+            piece
+        });
+        chunks.push(tokio::time::timeout(
+            wait,
+            deliver(read, pieces.collect(), caller),
+        ));
+    }
+
+    // The single reads that follow a failure decide whether the node is down, slow or corrupt.
+    let reads = groups
+        .into_iter()
+        .map(|(target, group)| progress::timeout(TIMEOUT, read_group(&store, target, group)));
+    join(join_all(reads), join_all(chunks)).await;
+}
+
+/// Passes a chunk on if all its pieces arrive, and it is intact.
+async fn deliver(read: SmallRead, pieces: Vec<oneshot::Receiver<Vec<u8>>>, caller: Caller<Bytes>) {
+    let Ok(pieces) = try_join_all(pieces).await else {
+        return;
+    };
+    let mut bytes = match <[_; 1]>::try_from(pieces) {
+        Ok([replica]) => replica,
+        Err(shards) => shards.concat(),
+    };
+    bytes.truncate(read.length as usize);
+
+    if bytes.len() == read.length as usize && ChunkId::of(&bytes) == read.chunk {
+        caller.reply(bytes.into());
+    }
+}
+
+/// Reads pieces from one node.
+async fn read_group(
+    store: &ClientInner,
+    target: Target,
+    group: Vec<PieceRead>,
+) -> Result<(), RpcError> {
+    let requests = group.iter().map(|piece| piece.request.clone()).collect();
     let request = showing(
-        passes,
-        DataRequest::ReadBatch(group.iter().map(request).collect()),
+        group.iter().filter_map(|piece| piece.pass),
+        DataRequest::ReadBatch(requests),
     );
-    let mut reply = store
-        .endpoint
-        .ask(&group[0].slot.target, &request, STALL_TIMEOUT)
-        .await?;
+    let mut reply = store.endpoint.ask(&target, &request, STALL_TIMEOUT).await?;
     let Response::ReadBatch(lengths) = reply.response else {
         return Err(unexpected());
     };
-    let stall = STALL_TIMEOUT + store.endpoint.allowance([&group[0].slot.target]);
-    for (Placed { read, caller, .. }, length) in group.into_iter().zip(lengths) {
+
+    let stall = STALL_TIMEOUT + store.endpoint.allowance([&target]);
+    for (piece, length) in group.into_iter().zip(lengths) {
         let Ok(length) = length else { continue };
         let bytes = read_piece(&mut reply.body, length as usize, stall).await?;
-        if ChunkId::of(&bytes) == read.chunk && length == read.length {
-            caller.reply(bytes.into());
-        }
+        let _ = piece.bytes.send(bytes);
     }
     Ok(())
 }

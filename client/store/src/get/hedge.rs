@@ -303,7 +303,8 @@ impl ClientInner {
             disk,
             slot: number,
             offset: 0,
-            length: u32::MAX,
+            // The extra byte reveals a piece that is too long.
+            length: length.saturating_add(1),
         };
         let read = showing(pass, DataRequest::ReadPiece(read));
         let call = self

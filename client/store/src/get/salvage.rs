@@ -114,7 +114,8 @@ impl ClientInner {
         None
     }
 
-    async fn find_stripe(
+    /// Reads all shards of a chunk, and decodes them without their digests.
+    pub(super) async fn find_stripe(
         &self,
         places: &[SlotTarget],
         scheme: Scheme,
@@ -140,26 +141,14 @@ impl ClientInner {
                     .map(|parts| parts.concat()),
             );
         }
-        wmall_tasks::blocking(move || join_verified(scheme, &pieces, chunk, length))
-            .await
-            .ok()?
+        wmall_tasks::blocking(move || {
+            Stripe::new(scheme)
+                .ok()?
+                .join_verified(&pieces, chunk, length)
+        })
+        .await
+        .ok()?
     }
-}
-
-/// Joins the pieces of a chunk. Their digests are lost, so one wrong piece is found by leaving out each in turn.
-fn join_verified(
-    scheme: Scheme,
-    pieces: &[Option<Vec<u8>>],
-    chunk: ChunkId,
-    length: u32,
-) -> Option<Vec<Bytes>> {
-    let stripe = Stripe::new(scheme).ok()?;
-    (0..=pieces.len()).rev().find_map(|left_out| {
-        let mut pieces = pieces.to_vec();
-        pieces.get_mut(left_out).map(Option::take);
-        let parts = stripe.join(pieces, length).ok()?;
-        (ChunkId::of(&parts.concat()) == chunk).then_some(parts)
-    })
 }
 
 /// Lists every slot on every disk.
@@ -188,24 +177,4 @@ fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
         .flat_map(|disk| (0..slots).map(move |slot| (slot, *disk)))
         .filter_map(place)
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn stripe_is_joined_despite_one_missing_and_one_wrong_piece() {
-        let (scheme, bytes): (Scheme, Vec<u8>) = ("rs:4+2".parse().unwrap(), (0..=200).collect());
-        let cut = Stripe::new(scheme)
-            .unwrap()
-            .cut(&[Bytes::from(bytes.clone())])
-            .unwrap();
-        let mut pieces: Vec<_> = cut.iter().map(|piece| Some(piece.to_vec())).collect();
-        (pieces[0], pieces[2]) = (None, pieces[3].clone());
-        let join = |pieces: &[_]| join_verified(scheme, pieces, ChunkId::of(&bytes), 201);
-        assert_eq!(join(&pieces).unwrap().concat(), bytes);
-        pieces[5] = None;
-        assert_eq!(join(&pieces), None);
-    }
 }

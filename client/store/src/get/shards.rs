@@ -244,6 +244,20 @@ impl ClientInner {
                 gathering.digests = Some(digests);
                 Ok(None)
             }
+            // A faulty writer has committed the digest of a wrong shard.
+            Err(error) if error.code == ErrorCode::Corrupt => {
+                let &mut ShardRead {
+                    scheme,
+                    pool,
+                    chunk,
+                    origin,
+                    length,
+                    ..
+                } = gathering;
+                let whole = Wanted::copy(pool, (chunk, origin), length);
+                let finding = self.find_stripe(slots, scheme, whole, self.pass(origin).await?);
+                Box::pin(finding).await.map(Some).ok_or(error)
+            }
             outcome => outcome.map(Some),
         }
     }

@@ -25,6 +25,7 @@ const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The upload of one chunk.
+#[derive(Clone)]
 pub(super) struct ChunkPut {
     pub(super) store: Arc<ClientInner>,
     pub(super) upload: UploadId,
@@ -37,34 +38,11 @@ pub(super) struct ChunkPut {
 pub(super) struct Receipts {
     pub(super) row_version: u64,
     pub(super) slots: BTreeMap<u8, ReceiptProof>,
+    /// Whether the chunk is the only one in its commit.
+    pub(super) is_only_chunk: bool,
 }
 
 impl Receipts {
-    /// Adds the receipts that have the expected digest. `digests` is empty for a replicated pool.
-    pub(super) fn add(
-        &mut self,
-        id: ChunkId,
-        digests: &[PieceDigest],
-        receipts: Vec<SignedReceipt>,
-    ) {
-        for signed in receipts {
-            let (slot, digest) = (signed.receipt.slot, signed.receipt.digest);
-            let right = digests.get(usize::from(slot)).unwrap_or(&id.0);
-            // Shard receipts must be signed individually, without batch paths, or a commit might not fit in one
-            // message.
-            let fits = digests.is_empty() || signed.signature.is_single();
-            if digest == *right && fits {
-                self.slots.insert(slot, signed.into_proof());
-            } else {
-                tracing::warn!(
-                    name: "a_receipt_for_other_bytes_or_of_another_form",
-                    slot, chunk = %id,
-                    "ignoring a receipt with the wrong digest or signature format"
-                );
-            }
-        }
-    }
-
     pub(super) fn into_commit(
         self,
         id: ChunkId,
@@ -83,10 +61,35 @@ impl Receipts {
 }
 
 impl ChunkPut {
-    /// Sends a chunk.
-    pub(super) async fn run(&self, id: ChunkId, bytes: Bytes) -> Result<ChunkCommit, RpcError> {
-        let digests = self.digests(&bytes)?;
-        self.complete(id, bytes, digests, Receipts::default()).await
+    /// Adds the receipts that have the expected digest. `digests` is empty for a replicated pool.
+    pub(super) fn accept(
+        &self,
+        receipts: &mut Receipts,
+        id: ChunkId,
+        digests: &[PieceDigest],
+        received: Vec<SignedReceipt>,
+    ) {
+        for signed in received {
+            let slot = signed.receipt.slot;
+            let is_right =
+                signed.receipt.digest == *digests.get(usize::from(slot)).unwrap_or(&id.0);
+            if !is_right && !digests.is_empty() {
+                self.store.direct_shards.record_mismatch();
+            }
+
+            // Shard receipts must be signed individually, without batch paths, or a commit of many chunks might not fit in
+            // one message.
+            let fits = digests.is_empty() || receipts.is_only_chunk || signed.signature.is_single();
+            if is_right && fits {
+                receipts.slots.insert(slot, signed.into_proof());
+            } else {
+                tracing::warn!(
+                    name: "a_receipt_for_other_bytes_or_of_another_form",
+                    slot, chunk = %id,
+                    "ignoring a receipt with the wrong digest or signature format"
+                );
+            }
+        }
     }
 
     /// Sends the only chunk of a small file. The first attempt may be part of a batch.
@@ -114,15 +117,18 @@ impl ChunkPut {
             Joined::Done(stored) => stored,
             _single @ Joined::Single { .. } => return Box::pin(self.run(id, bytes)).await,
         };
+
+        let (_, digests) = self.encode(&bytes)?;
         let mut receipts = Receipts {
             row_version: stored.row_version,
             slots: BTreeMap::new(),
+            is_only_chunk: true,
         };
-        receipts.add(id, &[], stored.outcome.receipts);
+        self.accept(&mut receipts, id, &digests, stored.outcome.receipts);
         if self.is_durable(id, &receipts) {
-            return Ok(receipts.into_commit(id, bytes.len(), Vec::new()));
+            return Ok(receipts.into_commit(id, bytes.len(), digests));
         }
-        Box::pin(self.complete(id, bytes, Vec::new(), receipts)).await
+        Box::pin(self.complete(id, bytes, digests, receipts)).await
     }
 
     /// Returns whether the receipts are enough, and are for the current version of the replica set.
@@ -152,10 +158,8 @@ impl ChunkPut {
                 return Err(RpcError::not_found(format!("pool number {}", self.pool.0)));
             };
             if row.version != receipts.row_version {
-                receipts = Receipts {
-                    row_version: row.version,
-                    slots: BTreeMap::new(),
-                };
+                receipts.row_version = row.version;
+                receipts.slots.clear();
                 refusals.clear();
             }
             let attempt = running.now();
@@ -206,20 +210,20 @@ impl ChunkPut {
         }
     }
 
-    /// Computes the digest of each slot's shard, or nothing for a replicated pool. Encoding is deterministic,
+    /// Computes each slot's shard and its digest, or nothing for a replicated pool. Encoding is deterministic,
     /// so the client does not have to trust a node's digests.
-    pub(super) fn digests(&self, bytes: &Bytes) -> Result<Vec<PieceDigest>, RpcError> {
+    pub(super) fn encode(&self, bytes: &Bytes) -> Result<(Vec<Bytes>, Vec<PieceDigest>), RpcError> {
         let topology = self.store.map.topology();
         let scheme = topology.pools.get(&self.pool).map(|t| t.pool.scheme);
         let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
-            return Ok(Vec::new());
+            return Ok(Default::default());
         };
         let stripe = Stripe::new(scheme)
             .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
         let cut = stripe
             .cut_and_hash(std::slice::from_ref(bytes))
             .map_err(RpcError::internal)?;
-        Ok(cut.into_iter().map(|(_, digest)| digest).collect())
+        Ok(cut.into_iter().unzip())
     }
 
     /// Makes one attempt: sends the chunk to the best slot without a receipt, which relays it to the others
@@ -262,40 +266,48 @@ impl ChunkPut {
             shard: None,
         };
         let begun = self.store.running.now();
+        let sent = self.send(&primary, request, bytes).await;
+        refusals.hear(primary.slot, sent.as_ref().err());
+        let outcome = sent?;
+        self.accept(receipts, id, digests, outcome.receipts);
+
+        let stopped = self.store.running.stopped_since(begun).is_some();
+        for failure in outcome.failures.iter().filter(|_| !stopped) {
+            let node = slots.iter().find(|s| s.slot == failure.slot);
+            node.iter()
+                .for_each(|s| self.store.map.avoid(s, failure.error.code));
+        }
+        Ok(())
+    }
+
+    /// Sends a put within the node's window. After a failure, the slot is tried last for a while.
+    pub(super) async fn send(
+        &self,
+        to: &SlotTarget,
+        request: PutRequest,
+        bytes: &Bytes,
+    ) -> Result<PutOutcome, RpcError> {
+        let begun = self.store.running.now();
+        let calling = Box::pin(self.call(to, request, bytes));
         let sent = self
             .store
             .uploads
-            .run(
-                &primary.target,
-                bytes.len() as u64,
-                Box::pin(self.send(&primary, request, bytes)),
-            )
+            .run(&to.target, bytes.len() as u64, calling)
             .await;
-        refusals.hear(primary.slot, sent.as_ref().err());
+
         // Do not blame the node if this process was suspended during the call.
-        let stopped = self.store.running.stopped_since(begun).is_some();
-        match sent {
-            Ok(outcome) => {
-                receipts.add(id, digests, outcome.receipts);
-                for failure in outcome.failures.iter().filter(|_| !stopped) {
-                    let node = slots.iter().find(|s| s.slot == failure.slot);
-                    node.iter()
-                        .for_each(|s| self.store.map.avoid(s, failure.error.code));
-                }
-                Ok(())
-            }
-            Err(error) => {
-                if error.code != ErrorCode::StaleRow && !stopped {
-                    self.store.map.avoid(&primary, error.code);
-                }
-                Err(error)
-            }
+        if let Err(error) = &sent
+            && error.code != ErrorCode::StaleRow
+            && self.store.running.stopped_since(begun).is_none()
+        {
+            self.store.map.avoid(to, error.code);
         }
+        sent
     }
 
-    async fn send(
+    async fn call(
         &self,
-        primary: &SlotTarget,
+        to: &SlotTarget,
         request: PutRequest,
         bytes: &Bytes,
     ) -> Result<PutOutcome, RpcError> {
@@ -303,7 +315,7 @@ impl ChunkPut {
         let mut call = self
             .store
             .endpoint
-            .open(&primary.target, &request, PUT_TIMEOUT)
+            .open(&to.target, &request, PUT_TIMEOUT)
             .await?;
         // A node that rejects the chunk stops reading. Ignore the write error: the response has the reason.
         let _ = call.write(bytes.clone()).await;
@@ -314,7 +326,7 @@ impl ChunkPut {
     }
 
     /// Returns whether these slots' receipts are enough, by the rule that the metadata nodes apply at commit.
-    fn enough(&self, topology: &Topology, row: &PgRow, promised: &BTreeSet<u8>) -> bool {
+    pub(super) fn enough(&self, topology: &Topology, row: &PgRow, promised: &BTreeSet<u8>) -> bool {
         let Some(table) = topology.pools.get(&self.pool) else {
             return false;
         };

@@ -34,7 +34,9 @@ impl ChunkPut {
                 true,
             ));
         }
-        let (digests, topology) = (self.digests(&bytes)?, self.store.map.topology());
+
+        let (_, digests) = self.encode(&bytes)?;
+        let topology = self.store.map.topology();
         let (mut receipts, mut slots) = (Receipts::default(), Vec::new());
         if let Some((_, row)) = topology.row_of(self.pool, &id) {
             receipts.row_version = row.version;
@@ -69,9 +71,10 @@ impl ChunkPut {
         };
         // Most chunks are new, so ask only the primary first.
         if let Some((primary, others)) = slots.split_first() {
-            receipts.add(id, &digests, claim(primary).await);
+            self.accept(&mut receipts, id, &digests, claim(primary).await);
             if !receipts.slots.is_empty() {
-                receipts.add(
+                self.accept(
+                    &mut receipts,
                     id,
                     &digests,
                     join_all(others.iter().map(claim)).await.concat(),

@@ -11,6 +11,7 @@ mod chunk;
 mod claim;
 mod options;
 mod refusals;
+mod shards;
 mod upload;
 mod writer;
 

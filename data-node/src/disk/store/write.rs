@@ -15,7 +15,7 @@ use super::{DiskStore, Look};
 use crate::disk::error::{append_failed, fenced, full, stalled};
 use crate::disk::index_writer::IndexOp;
 use crate::disk::piece::{KIND_PIECE, KIND_STAMP, PieceHeader};
-use crate::disk::sign::DueReceipt;
+use crate::disk::sign::{DueReceipt, ShardSignature};
 
 /// A verified piece that is ready to be stored.
 pub(crate) struct NewPiece {
@@ -65,14 +65,13 @@ impl DiskStore {
         crc: u32,
         cold: bool,
     ) -> Result<SignedReceipt, RpcError> {
-        let mut results = self
-            .put_many(vec![NewPiece {
-                header,
-                parts,
-                crc,
-                cold,
-            }])
-            .await;
+        let piece = NewPiece {
+            header,
+            parts,
+            crc,
+            cold,
+        };
+        let mut results = self.put_many(vec![piece], ShardSignature::Single).await;
         results.pop().unwrap_or_else(|| Err(stopping()))
     }
 
@@ -80,6 +79,7 @@ impl DiskStore {
     pub(crate) async fn put_many(
         &self,
         pieces: Vec<NewPiece>,
+        shard_signature: ShardSignature,
     ) -> Vec<Result<SignedReceipt, RpcError>> {
         if let Err(error) = self.check_writable() {
             return vec![Err(error); pieces.len()];
@@ -111,9 +111,11 @@ impl DiskStore {
             (record, header, length)
         };
         let results = self
-            .append(pieces.into_iter().map(entry).collect(), |due| {
-                Some(IndexOp::Pieces(due))
-            })
+            .append(
+                pieces.into_iter().map(entry).collect(),
+                shard_signature,
+                |due| Some(IndexOp::Pieces(due)),
+            )
             .await;
         let moved = || {
             RpcError::new(
@@ -147,10 +149,14 @@ impl DiskStore {
             ..Record::default()
         };
         let stamp = |mut due: Vec<_>| due.pop().map(|(due, at)| IndexOp::Stamp(due, at));
-        self.append(vec![(record, header, located.length)], stamp)
-            .await
-            .pop()
-            .unwrap_or(Ok(None))
+        self.append(
+            vec![(record, header, located.length)],
+            ShardSignature::Single,
+            stamp,
+        )
+        .await
+        .pop()
+        .unwrap_or(Ok(None))
     }
 
     /// Appends records, each with the header and length of its piece. Waits until the index writer has indexed
@@ -158,6 +164,7 @@ impl DiskStore {
     async fn append(
         &self,
         entries: Vec<(Record, PieceHeader, u32)>,
+        shard_signature: ShardSignature,
         entered: impl FnOnce(Vec<(DueReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
     ) -> Vec<Result<Option<SignedReceipt>, RpcError>> {
         let _frame = Frame::enter("write and sync");
@@ -168,6 +175,7 @@ impl DiskStore {
             due.push(DueReceipt {
                 header,
                 length,
+                shard_signature,
                 sender,
             });
             receivers.push(receiver);

@@ -1,0 +1,90 @@
+//! Computes the digests of a large body on a blocking thread, while the request's task receives the next bytes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use s3s::{S3Result, s3_error};
+
+use crate::digests::Digests;
+use crate::memory::{Lease, Share};
+
+/// Bytes that one job hashes.
+const JOB_BYTES: usize = 512 << 10;
+/// A smaller part may keep a much larger receive buffer in memory, so it counts as this many bytes.
+const MIN_PART_BYTES: usize = 16 << 10;
+/// Covers the receive buffers of one running job and of the next.
+const MEMORY: u64 = 8 * JOB_BYTES as u64;
+
+pub(super) struct BodyHasher {
+    /// Empty while a job has them.
+    digests: Option<Digests>,
+    job: Option<BoxFuture<'static, Option<Digests>>>,
+    waiting: Vec<Bytes>,
+    waiting_bytes: usize,
+    received: usize,
+    /// Without spare memory, and at the start of a body, each part is hashed at once.
+    lease: Option<Lease>,
+}
+
+fn hash(mut digests: Digests, parts: &[Bytes]) -> Digests {
+    parts.iter().for_each(|part| digests.update(part));
+    digests
+}
+
+impl BodyHasher {
+    pub(super) fn new(digests: Digests) -> Self {
+        Self {
+            digests: Some(digests),
+            job: None,
+            waiting: Vec::new(),
+            waiting_bytes: 0,
+            received: 0,
+            lease: None,
+        }
+    }
+
+    pub(super) async fn update(&mut self, part: &Bytes, memory: &Arc<Share>) -> S3Result {
+        self.received += part.len();
+        self.waiting_bytes += part.len().max(MIN_PART_BYTES);
+        self.waiting.push(part.clone());
+        if self.lease.is_none() && self.received > JOB_BYTES {
+            self.lease = memory.spare(MEMORY);
+        }
+
+        if self.lease.is_none() {
+            self.release_memory().await?;
+        } else if self.waiting_bytes >= JOB_BYTES {
+            let (digests, parts) = self.take_work().await?;
+            let job = wmall_tasks::blocking(move || hash(digests, &parts));
+            self.job = Some(job.map(Result::ok).boxed());
+        }
+        Ok(())
+    }
+
+    async fn take_work(&mut self) -> S3Result<(Digests, Vec<Bytes>)> {
+        let digests = match self.job.take() {
+            Some(job) => job.await,
+            None => self.digests.take(),
+        };
+
+        self.waiting_bytes = 0;
+        Ok((
+            digests.ok_or_else(|| s3_error!(InternalError))?,
+            std::mem::take(&mut self.waiting),
+        ))
+    }
+
+    /// Hashes all parts so far, and returns their memory.
+    pub(super) async fn release_memory(&mut self) -> S3Result {
+        self.digests = Some(self.finish().await?);
+        Ok(())
+    }
+
+    pub(super) async fn finish(&mut self) -> S3Result<Digests> {
+        let (digests, parts) = self.take_work().await?;
+        self.lease = None;
+        Ok(hash(digests, &parts))
+    }
+}

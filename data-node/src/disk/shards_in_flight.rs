@@ -1,0 +1,61 @@
+//! The shards that are being written. The index does not have them yet, so it cannot protect them from a different shard.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use wmall_proto::chunk::PieceDigest;
+use wmall_proto::feed::PoolChunk;
+use wmall_proto::{ErrorCode, RpcError};
+
+use super::piece::PieceHeader;
+
+/// The digest and the number of writers, by chunk and slot.
+type Writes = HashMap<(PoolChunk, u8), (PieceDigest, usize)>;
+
+#[derive(Default)]
+pub(crate) struct ShardsInFlight(Mutex<Writes>);
+
+/// Keeps different shards out of a slot until it is dropped.
+pub(crate) struct ShardWrite<'a> {
+    all: &'a ShardsInFlight,
+    key: (PoolChunk, u8),
+}
+
+impl ShardsInFlight {
+    fn writes(&self) -> MutexGuard<'_, Writes> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Call this before looking the piece up. A replica needs no guard.
+    pub(crate) fn begin(&self, header: &PieceHeader) -> Result<Option<ShardWrite<'_>>, RpcError> {
+        let Some(shard) = header.shard else {
+            return Ok(None);
+        };
+        let key = (header.key(), header.slot);
+
+        let mut writes = self.writes();
+        let (digest, writers) = writes.entry(key).or_insert((shard.digest, 0));
+        if *digest != shard.digest {
+            let reason = format!(
+                "slot {} of chunk {} is receiving a different shard",
+                header.slot, header.chunk
+            );
+            return Err(RpcError::new(ErrorCode::BadReceipt, reason));
+        }
+
+        *writers += 1;
+        Ok(Some(ShardWrite { all: self, key }))
+    }
+}
+
+impl Drop for ShardWrite<'_> {
+    fn drop(&mut self) {
+        if let Entry::Occupied(mut write) = self.all.writes().entry(self.key) {
+            write.get_mut().1 -= 1;
+            if write.get().1 == 0 {
+                write.remove();
+            }
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Serves calls over TCP, on the port number of the endpoint's UDP socket. The identities, the handler and the limits on
+//! calls are those of QUIC.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::AsyncBufReadExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+use wmall_proto::chunk::MAX_CHUNK_SIZE;
+use wmall_proto::share::Bounds;
+use wmall_tasks::SpawnBoxed;
+
+use super::{Handler, Serving};
+use crate::clock::now_ms;
+use crate::endpoint::Endpoint;
+use crate::holders::{Client, READER_STALL_TIMEOUT, source};
+use crate::identity::Peer;
+use crate::replier::Replier;
+use crate::room::{Reservation, Room};
+use crate::stream::{RecvStream, SendStream};
+use crate::tcp_framing::{
+    Exchange, Linger, SETUP_TIMEOUT, TcpConnection, prepare, receive_greeting, send_greeting,
+};
+use crate::tls::tcp_peer;
+
+/// Limits on handshakes in progress, by source address. Each takes a file descriptor.
+const HANDSHAKES: Bounds = Bounds {
+    room: 40,
+    most: 32,
+    kept: 8,
+    first: 2,
+    reserve: 0,
+};
+/// Much longer than the client's, so that no call races with the close.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+/// The body of a rejected request is read to its end, because a close could destroy the response on its way.
+const LINGER: Linger = Linger {
+    time: READER_STALL_TIMEOUT,
+    discarded_bytes: 2 * MAX_CHUNK_SIZE as usize,
+};
+
+impl Endpoint {
+    /// Like [`Endpoint::serve`], and also accepts TCP connections if the port is free. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn serve_with_tcp<H: Handler>(&self, handler: Arc<H>) {
+        let listening = async {
+            if let Err(error) = self.listen(&handler).await {
+                tracing::warn!(
+                    name: "the_tcp_port_is_not_available",
+                    %error,
+                    "cannot listen on TCP; large transfers use QUIC, which takes more CPU time"
+                );
+            }
+            std::future::pending().await
+        };
+
+        tokio::select! {
+            biased;
+            () = listening => {}
+            () = self.serve(handler.clone()) => {}
+        }
+    }
+
+    /// Returns the number of incoming TCP connections, and their limit. Internal and unstable.
+    #[doc(hidden)]
+    pub fn tcp_connections(&self) -> (u64, u64) {
+        self.holders.tcp_connections()
+    }
+
+    async fn listen<H: Handler>(&self, handler: &Arc<H>) -> io::Result<()> {
+        let Some(tls) = &self.server_tls else {
+            return Ok(());
+        };
+        let listener = TcpListener::bind(self.address()?).await?;
+        let handshakes = Room::new(HANDSHAKES);
+        let mut connections = JoinSet::new();
+
+        loop {
+            let Ok((socket, from)) = listener.accept().await else {
+                tokio::time::sleep(ACCEPT_RETRY).await;
+                continue;
+            };
+
+            while connections.try_join_next().is_some() {}
+            if let Ok(handshake) = handshakes.try_take(source(from.ip()), false, 1) {
+                connections.spawn_boxed(self.serving(handler).tcp_connection(
+                    tls.tcp.clone(),
+                    socket,
+                    handshake,
+                ));
+            }
+        }
+    }
+}
+
+impl<H: Handler> Serving<H> {
+    /// Closes a connection that it does not admit. The peer learns the reason over QUIC.
+    async fn tcp_connection(
+        self,
+        acceptor: TlsAcceptor,
+        socket: TcpStream,
+        handshake: Reservation<IpAddr>,
+    ) -> Option<()> {
+        let accepting = async {
+            let mut connection = acceptor.accept(prepare(socket)?).await?.into();
+            receive_greeting(&mut connection).await.map(|()| connection)
+        };
+        let connection = tokio::time::timeout(SETUP_TIMEOUT, accepting)
+            .await
+            .ok()?
+            .ok()?;
+
+        let peer = tcp_peer(connection.get_ref().1).filter(|peer| peer.cluster == self.cluster)?;
+        let client = self.holders.client(&peer);
+        let _place = client.connect_tcp().ok()?;
+        drop(handshake);
+
+        let mut revoked = self.revoked.clone();
+        tokio::select! {
+            biased;
+            _ = revoked.wait_for(|list| peer.is_revoked(list)) => None,
+            served = self.tcp_calls(connection, &peer, &client) => served.ok(),
+        }
+    }
+
+    async fn tcp_calls(
+        &self,
+        mut connection: TcpConnection,
+        peer: &Peer,
+        client: &Client,
+    ) -> io::Result<()> {
+        tokio::time::timeout(SETUP_TIMEOUT, send_greeting(&mut connection)).await??;
+
+        loop {
+            let start = tokio::time::timeout(IDLE_TIMEOUT, connection.fill_buf()).await??;
+            if start.is_empty() || peer.remaining(now_ms()).is_zero() {
+                return Ok(());
+            }
+
+            let (exchange, sender, receiver) = Exchange::new();
+            let replier = Replier::new(SendStream::Tcp(sender), client.answers(), true);
+            let call = self.call(peer, client, replier, RecvStream::Tcp(receiver));
+            let moving = async move {
+                tokio::select! {
+                    moved = exchange.run(&mut connection, LINGER) => moved.map(|()| connection),
+                    () = has_left(client) => Err(io::ErrorKind::ConnectionAborted.into()),
+                }
+            };
+
+            // The call runs to completion even if the peer disconnects.
+            connection = tokio::join!(moving, call).0?;
+        }
+    }
+}
+
+/// Returns once a principal has no QUIC connection. TCP alone does not notice a peer that has frozen or lost power.
+async fn has_left(client: &Client) {
+    while client.connections().0 > 0 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

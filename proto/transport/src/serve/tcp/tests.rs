@@ -1,0 +1,215 @@
+//! Tests of calls over TCP, and of the fallback to QUIC.
+
+use bytes::Bytes;
+use tokio::io::AsyncWriteExt;
+use wmall_proto::identity::Revocation;
+use wmall_proto::rpc::{DataRequest, ReadRequest, Request, Response};
+use wmall_proto::{ChunkId, ErrorCode, PoolId, Role, RpcError};
+
+use super::*;
+use crate::testing::{TestCluster, loopback};
+use crate::{Call, Incoming, Target, collect};
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const LENGTH: usize = 700_001;
+/// What the server does, sent as the request's offset.
+const ECHO: u32 = 0;
+const REJECT: u32 = 1;
+const FAIL_IN_BODY: u32 = 2;
+
+struct Echo;
+
+impl Handler for Echo {
+    async fn handle(&self, mut call: Incoming) {
+        let Request::Data(DataRequest::ReadPiece(read)) = call.request else {
+            return;
+        };
+        let error = RpcError::new(ErrorCode::DiskFull, "no");
+        if read.offset == REJECT {
+            return call.replier.refuse(error).await;
+        }
+
+        let echoing = async {
+            let parts = collect(&mut call.body, LENGTH, |_| {}).await?;
+            call.replier.start(Response::Done).await?;
+            call.replier.write(parts.concat().into()).await?;
+            if read.offset == ECHO {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        };
+        let outcome = echoing.await;
+        call.replier.conclude(outcome).await;
+    }
+}
+
+fn request(action: u32) -> Request {
+    DataRequest::ReadPiece(ReadRequest {
+        pool: PoolId(1),
+        chunk: ChunkId([0; 32]),
+        disk: None,
+        slot: None,
+        offset: action,
+        length: LENGTH as u32,
+    })
+    .into()
+}
+
+struct Pair {
+    server: Endpoint,
+    client: Endpoint,
+    target: Target,
+}
+
+impl Pair {
+    /// Also returns the server's TCP port. A caller that keeps it has a port that never responds.
+    fn of(cluster: &TestCluster) -> (Self, std::net::TcpListener) {
+        let identity = cluster.identity(Role::Data, "data-1");
+        let bind = || {
+            let port = std::net::TcpListener::bind(loopback()).unwrap();
+            Some((
+                Endpoint::server(port.local_addr().unwrap(), &identity).ok()?,
+                port,
+            ))
+        };
+        let (server, port) = std::iter::repeat_with(bind).flatten().next().unwrap();
+
+        let serving = server.clone();
+        tokio::spawn(async move { serving.serve_with_tcp(Arc::new(Echo)).await });
+        let target = Target::data(&identity.peer().node, &server.address().unwrap().into());
+        let client = Endpoint::client(&cluster.identity(Role::Client, "user")).unwrap();
+        (
+            Self {
+                server,
+                client,
+                target,
+            },
+            port,
+        )
+    }
+
+    async fn open(&self, action: u32) -> Call {
+        self.client
+            .open(&self.target, &request(action), TIMEOUT)
+            .await
+            .unwrap()
+    }
+
+    async fn open_on_tcp(&self, action: u32) -> Call {
+        for _ in 0..1000 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            let call = self.open(action).await;
+            if call.is_on_tcp() {
+                return call;
+            }
+        }
+        panic!("no call uses TCP");
+    }
+}
+
+async fn round_trip(mut call: Call) -> Result<(), ErrorCode> {
+    let content = Bytes::from_iter((0..LENGTH).map(|n| (n % 251) as u8));
+    for part in [content.slice(..1), Bytes::new(), content.slice(1..)] {
+        let _ = call.write(part).await;
+    }
+
+    let mut reply = call.finish().await.map_err(|error| error.code)?;
+    let echoed = collect(&mut reply.body, LENGTH, |_| {})
+        .await
+        .map_err(|error| error.code)?;
+    assert!(echoed.concat() == content);
+    Ok(())
+}
+
+#[tokio::test]
+async fn failed_and_abandoned_calls_do_not_affect_the_next() {
+    let (pair, _) = Pair::of(&TestCluster::new());
+
+    for (action, expected) in [
+        (REJECT, ErrorCode::DiskFull),
+        (FAIL_IN_BODY, ErrorCode::Unreachable),
+    ] {
+        assert_eq!(
+            round_trip(pair.open_on_tcp(action).await).await,
+            Err(expected)
+        );
+        assert_eq!(round_trip(pair.open_on_tcp(ECHO).await).await, Ok(()));
+    }
+
+    for sent in [1000, LENGTH] {
+        pair.open_on_tcp(ECHO)
+            .await
+            .write(vec![9; sent].into())
+            .await
+            .unwrap();
+        assert_eq!(round_trip(pair.open_on_tcp(ECHO).await).await, Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn calls_use_quic_while_the_port_does_not_respond() {
+    let (pair, _silent) = Pair::of(&TestCluster::new());
+
+    for _ in 0..3 {
+        let call = pair.open(ECHO).await;
+        assert!(!call.is_on_tcp());
+        assert_eq!(round_trip(call).await, Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn call_ends_with_the_quic_connection() {
+    let (pair, _) = Pair::of(&TestCluster::new());
+    let call = pair.open_on_tcp(ECHO).await;
+
+    pair.client.close().await;
+    assert_eq!(round_trip(call).await, Err(ErrorCode::Unreachable));
+}
+
+#[tokio::test]
+async fn server_disconnects_frozen_and_revoked_clients() {
+    let cluster = TestCluster::new();
+    let (pair, _) = Pair::of(&cluster);
+    drop(pair.open_on_tcp(ECHO).await);
+
+    // This client has no QUIC connection, whose end would make it leave.
+    let thief = cluster.identity(Role::Client, "thief");
+    let (_, connector) = crate::tls::client(
+        &thief,
+        crate::credentials::Credentials::new(&thief).unwrap(),
+    )
+    .unwrap();
+    let connect = async || {
+        let socket = prepare(TcpStream::connect(pair.server.address()?).await?)?;
+        let mut connection = connector
+            .connect("data-1".try_into().unwrap(), socket)
+            .await?
+            .into();
+        send_greeting(&mut connection).await?;
+        receive_greeting(&mut connection).await.map(|()| connection)
+    };
+
+    let mut frozen = connect().await.unwrap();
+    frozen.write_all(&[1]).await.unwrap();
+    assert!(
+        tokio::time::timeout(TIMEOUT, frozen.fill_buf())
+            .await
+            .unwrap()
+            .is_err()
+    );
+
+    let mut connection = connect().await.unwrap();
+    pair.server.set_revoked(&[Revocation {
+        actor: thief.peer().actor(),
+        before: Revocation::FOR_GOOD,
+        at_ms: 0,
+    }]);
+    assert!(
+        tokio::time::timeout(TIMEOUT, connection.fill_buf())
+            .await
+            .unwrap()
+            .is_err()
+    );
+    assert!(connect().await.is_err());
+}

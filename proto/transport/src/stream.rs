@@ -1,0 +1,118 @@
+//! The two directions of a call, over QUIC or TCP.
+
+use bytes::Bytes;
+use quinn::{ConnectionError, ReadError, WriteError};
+
+use crate::tcp_framing::{Closed, FrameReceiver, FrameSender};
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StreamError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    #[error(transparent)]
+    Tcp(#[from] Closed),
+    #[error("the message is truncated")]
+    Truncated,
+}
+
+impl StreamError {
+    /// Returns why the QUIC connection was lost, if it was.
+    pub(crate) fn close_reason(&self) -> Option<&ConnectionError> {
+        match self {
+            Self::Read(ReadError::ConnectionLost(why))
+            | Self::Write(WriteError::ConnectionLost(why)) => Some(why),
+            _ => None,
+        }
+    }
+}
+
+pub(crate) enum SendStream {
+    Quic(quinn::SendStream),
+    Tcp(FrameSender),
+}
+
+impl SendStream {
+    /// Sends the start of `bytes`, removes it, and returns its length. Cancel-safe.
+    pub(crate) async fn write_some(&mut self, bytes: &mut Bytes) -> Result<usize, StreamError> {
+        match self {
+            Self::Quic(stream) => Ok(stream
+                .write_chunks(std::slice::from_mut(bytes))
+                .await?
+                .bytes),
+            Self::Tcp(stream) => Ok(stream.write_some(bytes).await?),
+        }
+    }
+
+    pub(crate) async fn write_all(&mut self, mut bytes: Bytes) -> Result<(), StreamError> {
+        while !bytes.is_empty() {
+            self.write_some(&mut bytes).await?;
+        }
+        Ok(())
+    }
+
+    /// Marks the end, unless the stream is closed already.
+    pub(crate) fn finish(&mut self) {
+        match self {
+            Self::Quic(stream) => drop(stream.finish()),
+            Self::Tcp(stream) => stream.finish(),
+        }
+    }
+
+    /// Tells the peer that the stream is incomplete. Only QUIC carries the code.
+    pub(crate) fn reset(&mut self, code: u32) {
+        match self {
+            Self::Quic(stream) => drop(stream.reset(code.into())),
+            Self::Tcp(stream) => stream.reset(),
+        }
+    }
+
+    /// Waits until the bytes of a finished stream are no longer in this process's memory.
+    pub(crate) async fn released(&mut self) {
+        match self {
+            Self::Quic(stream) => drop(stream.stopped().await),
+            Self::Tcp(stream) => stream.released().await,
+        }
+    }
+}
+
+pub(crate) enum RecvStream {
+    Quic(quinn::RecvStream),
+    Tcp(FrameReceiver),
+}
+
+impl RecvStream {
+    /// Returns up to `most` bytes, or `None` at the end. Cancel-safe.
+    pub(crate) async fn read(&mut self, most: usize) -> Result<Option<Bytes>, StreamError> {
+        match self {
+            Self::Quic(stream) => Ok(stream
+                .read_chunk(most, true)
+                .await?
+                .map(|chunk| chunk.bytes)),
+            Self::Tcp(stream) => Ok(stream.read(most).await?),
+        }
+    }
+
+    /// Like [`Self::read`], where the stream must not end yet.
+    pub(crate) async fn read_more(&mut self, most: usize) -> Result<Bytes, StreamError> {
+        self.read(most).await?.ok_or(StreamError::Truncated)
+    }
+
+    pub(crate) async fn read_exact(&mut self, mut buffer: &mut [u8]) -> Result<(), StreamError> {
+        while !buffer.is_empty() {
+            let part = self.read_more(buffer.len()).await?;
+            let (filled, rest) = buffer.split_at_mut(part.len());
+            filled.copy_from_slice(&part);
+            buffer = rest;
+        }
+        Ok(())
+    }
+
+    /// Discards the rest. Over QUIC, the peer is told to stop sending.
+    pub(crate) fn stop(self, code: u32) {
+        if let Self::Quic(mut stream) = self {
+            let _ = stream.stop(code.into());
+        }
+    }
+}

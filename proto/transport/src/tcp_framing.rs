@@ -1,0 +1,245 @@
+//! Carries calls over a TLS connection on TCP, one at a time.
+//!
+//! Each direction of a call has the bytes that a QUIC stream would have, cut into frames. An empty frame ends the
+//! direction, and closing the connection resets the call.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+use tokio_rustls::TlsStream;
+
+const MAX_FRAME: usize = 256 << 10;
+/// rustls reads at most one record at a time, which would cost a system call each.
+const READ_BUFFER: usize = 128 << 10;
+/// The client sends this many bytes after the handshake, and the server returns them once it has admitted the
+/// connection. A path that drops full-sized packets fails here, and not in a call.
+const GREETING_BYTES: usize = 12 << 10;
+/// Timeout for the handshake and the greeting together.
+pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) type TcpConnection = TlsStream<BufReader<TcpStream>>;
+
+pub(crate) fn prepare(socket: TcpStream) -> io::Result<BufReader<TcpStream>> {
+    socket.set_nodelay(true)?;
+    Ok(BufReader::with_capacity(READ_BUFFER, socket))
+}
+
+pub(crate) async fn send_greeting(connection: &mut TcpConnection) -> io::Result<()> {
+    connection.write_all(&[0; GREETING_BYTES]).await?;
+    connection.flush().await
+}
+
+pub(crate) async fn receive_greeting(connection: &mut TcpConnection) -> io::Result<()> {
+    connection
+        .read_exact(&mut vec![0; GREETING_BYTES])
+        .await
+        .map(drop)
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the TCP connection was closed")]
+pub(crate) struct Closed;
+
+/// The outgoing direction of a call. Dropping it ends the direction.
+pub(crate) struct FrameSender {
+    frames: Option<mpsc::Sender<Bytes>>,
+    reset: mpsc::Sender<()>,
+}
+
+impl FrameSender {
+    /// Takes one frame from the start of `bytes`, and returns its length. Cancel-safe.
+    pub(crate) async fn write_some(&mut self, bytes: &mut Bytes) -> Result<usize, Closed> {
+        let length = bytes.len().min(MAX_FRAME);
+        if length > 0 {
+            let frames = self.frames.as_ref().ok_or(Closed)?;
+            let permit = frames.reserve().await.map_err(|_| Closed)?;
+            permit.send(bytes.split_to(length));
+        }
+        Ok(length)
+    }
+
+    pub(crate) fn finish(&mut self) {
+        self.frames = None;
+    }
+
+    pub(crate) fn reset(&mut self) {
+        let _ = self.reset.try_send(());
+    }
+
+    /// Waits until the connection holds no more bytes of the call.
+    pub(crate) async fn released(&self) {
+        self.reset.closed().await;
+    }
+}
+
+/// The incoming direction of a call.
+pub(crate) struct FrameReceiver {
+    /// An empty part marks the end.
+    parts: mpsc::Receiver<Bytes>,
+    unread: Bytes,
+    has_ended: bool,
+    _in_use: mpsc::Sender<()>,
+}
+
+impl FrameReceiver {
+    /// Returns up to `most` bytes, or `None` at the end. Cancel-safe.
+    pub(crate) async fn read(&mut self, most: usize) -> Result<Option<Bytes>, Closed> {
+        if self.unread.is_empty() && !self.has_ended {
+            self.unread = self.parts.recv().await.ok_or(Closed)?;
+            self.has_ended = self.unread.is_empty();
+        }
+
+        let length = most.min(self.unread.len());
+        Ok((!self.has_ended).then(|| self.unread.split_to(length)))
+    }
+}
+
+/// How much a connection spends on finishing a call that its own side has dropped.
+#[derive(Clone, Copy)]
+pub(crate) struct Linger {
+    pub(crate) time: Duration,
+    pub(crate) discarded_bytes: usize,
+}
+
+/// The connection's end of one call.
+pub(crate) struct Exchange {
+    outgoing: mpsc::Receiver<Bytes>,
+    incoming: mpsc::Sender<Bytes>,
+    /// Closed once both directions are dropped.
+    reset: mpsc::Receiver<()>,
+}
+
+impl Exchange {
+    pub(crate) fn new() -> (Self, FrameSender, FrameReceiver) {
+        let (frames, outgoing) = mpsc::channel(1);
+        let (incoming, parts) = mpsc::channel(1);
+        let (handle, reset) = mpsc::channel(1);
+
+        let sender = FrameSender {
+            frames: Some(frames),
+            reset: handle.clone(),
+        };
+        let receiver = FrameReceiver {
+            parts,
+            unread: Bytes::new(),
+            has_ended: false,
+            _in_use: handle,
+        };
+        (
+            Self {
+                outgoing,
+                incoming,
+                reset,
+            },
+            sender,
+            receiver,
+        )
+    }
+
+    /// Moves the call's bytes in both directions. After an error, the connection must be closed.
+    pub(crate) async fn run(
+        self,
+        connection: &mut TcpConnection,
+        linger: Linger,
+    ) -> io::Result<()> {
+        let Self {
+            outgoing,
+            incoming,
+            mut reset,
+        } = self;
+        let (reader, writer) = tokio::io::split(connection);
+
+        let moving = async {
+            // The response may still be readable after a write has failed.
+            let writing = async { Ok(write_frames(writer, outgoing).await) };
+            let reading = read_frames(reader, incoming, linger.discarded_bytes);
+            tokio::try_join!(writing, reading)?.0
+        };
+        let abandoned = async {
+            if reset.recv().await.is_none() {
+                tokio::time::sleep(linger.time).await;
+            }
+        };
+
+        tokio::select! {
+            // A reset must not be followed by the frame that marks a complete body.
+            biased;
+            () = abandoned => Err(io::ErrorKind::ConnectionAborted.into()),
+            moved = moving => moved,
+        }
+    }
+}
+
+async fn write_frames(
+    mut writer: impl AsyncWrite + Unpin,
+    mut frames: mpsc::Receiver<Bytes>,
+) -> io::Result<()> {
+    loop {
+        let frame = frames.recv().await.unwrap_or_default();
+        let prefix = (frame.len() as u32).to_le_bytes();
+        writer
+            .write_all_buf(&mut Buf::chain(&prefix[..], &frame[..]))
+            .await?;
+        writer.flush().await?;
+
+        if frame.is_empty() {
+            return Ok(());
+        }
+    }
+}
+
+async fn read_frames(
+    mut reader: impl AsyncRead + Unpin,
+    parts: mpsc::Sender<Bytes>,
+    mut may_discard: usize,
+) -> io::Result<()> {
+    loop {
+        let mut left = reader.read_u32_le().await? as usize;
+        if left > MAX_FRAME {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        if left == 0 {
+            let _ = parts.send(Bytes::new()).await;
+            return Ok(());
+        }
+
+        let mut buffer = BytesMut::with_capacity(left);
+        while left > 0 {
+            let permit = parts.reserve().await;
+            let part = read_available(&mut reader, &mut buffer, left).await?;
+            left -= part.len();
+
+            match permit {
+                Ok(permit) => permit.send(part),
+                Err(_) if part.len() <= may_discard => may_discard -= part.len(),
+                Err(_) => return Err(io::ErrorKind::ConnectionAborted.into()),
+            }
+        }
+    }
+}
+
+/// Reads up to `most` bytes, and waits only for the first, so that timeouts see the progress of a slow link.
+async fn read_available(
+    reader: &mut (impl AsyncRead + Unpin),
+    buffer: &mut BytesMut,
+    most: usize,
+) -> io::Result<Bytes> {
+    let mut space = (&mut *buffer).limit(most);
+    while space.has_remaining_mut() {
+        let has_bytes = space.remaining_mut() < most;
+        let count = tokio::select! {
+            biased;
+            count = reader.read_buf(&mut space) => count?,
+            () = std::future::ready(()), if has_bytes => break,
+        };
+        if count == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+
+    Ok(buffer.split().freeze())
+}

@@ -1,0 +1,220 @@
+//! TCP connections for the calls with large bodies, which cost less CPU time there than over QUIC.
+//!
+//! A call never waits for TCP. If no connection is idle, the call uses QUIC, and starts a dial for later calls. A blocked
+//! port therefore costs only speed. Each TCP connection ends with the QUIC connection to the same peer, which detects
+//! failures and revocations for both.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use quinn::Connection;
+use rustls::pki_types::ServerName;
+use tokio::io::AsyncBufReadExt;
+use tokio::net::TcpStream;
+use tokio::sync::{Semaphore, oneshot, watch};
+use tokio_rustls::TlsConnector;
+use wmall_proto::identity::Revocation;
+use wmall_proto::ids::ClusterId;
+use wmall_proto::rpc::{DataRequest, Request};
+
+use crate::measure::allowance;
+use crate::stream::{RecvStream, SendStream};
+use crate::target::Target;
+use crate::tcp_framing::{
+    Exchange, Linger, SETUP_TIMEOUT, TcpConnection, prepare, receive_greeting, send_greeting,
+};
+use crate::tls::{DATA_PATH_VERSION, tcp_peer, version};
+
+/// Smaller bodies stay on QUIC.
+const MIN_BULK_BYTES: u64 = 192 << 10;
+const MAX_PER_PEER: usize = 24;
+/// Shorter than the timeout of a put, so that its retry finds no connection that a firewall has cut.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Time after a failed dial during which no new dial is attempted.
+const BACKOFF: Duration = Duration::from_secs(10);
+/// Beyond this, a new connection costs less than the rest of a cancelled download.
+const LINGER: Linger = Linger {
+    time: Duration::from_secs(1),
+    discarded_bytes: 1 << 20,
+};
+
+/// The file descriptors that all endpoints of a process may use for outgoing connections.
+static DESCRIPTORS: Semaphore = Semaphore::const_new(160);
+
+/// Returns the most bytes that a request or its response has in its body.
+fn body_bytes(request: &Request) -> u64 {
+    let (Request::Data(request) | Request::Granted(_, request)) = request else {
+        return 0;
+    };
+
+    match request {
+        DataRequest::Put(put) => put.length.into(),
+        DataRequest::ReadPiece(read) => read.length.into(),
+        DataRequest::PutBatch(puts) => puts.iter().map(|put| u64::from(put.length)).sum(),
+        DataRequest::ReadBatch(reads) => reads.iter().map(|read| u64::from(read.length)).sum(),
+        _ => 0,
+    }
+}
+
+/// The connections to one peer.
+#[derive(Default)]
+struct PeerConnections {
+    /// The most recently used is last. Each has the id of its QUIC connection.
+    idle: Vec<(usize, oneshot::Sender<Exchange>)>,
+    established: usize,
+    dialling: usize,
+    failed_at: Option<Instant>,
+}
+
+impl PeerConnections {
+    /// The number of connections at most doubles with each round of dials, so a short transfer makes few handshakes.
+    fn may_dial(&self) -> bool {
+        self.dialling <= self.established
+            && self.dialling + self.established < MAX_PER_PEER
+            && self.failed_at.is_none_or(|at| at.elapsed() >= BACKOFF)
+    }
+}
+
+pub(crate) struct TcpPool {
+    connector: TlsConnector,
+    cluster: ClusterId,
+    revoked: watch::Receiver<Arc<[Revocation]>>,
+    /// Bounded by the number of nodes in the cluster map.
+    peers: Mutex<HashMap<Target, PeerConnections>>,
+}
+
+impl TcpPool {
+    pub(crate) fn new(
+        connector: TlsConnector,
+        cluster: ClusterId,
+        revoked: watch::Receiver<Arc<[Revocation]>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            connector,
+            cluster,
+            revoked,
+            peers: Mutex::default(),
+        })
+    }
+
+    fn peers(&self) -> MutexGuard<'_, HashMap<Target, PeerConnections>> {
+        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn update(&self, target: &Target, change: impl FnOnce(&mut PeerConnections)) {
+        if let Some(peer) = self.peers().get_mut(target) {
+            change(peer);
+        }
+    }
+
+    /// Starts a call on an idle connection. Returns `None` if the call should use `quic`.
+    pub(crate) fn open(
+        self: &Arc<Self>,
+        target: &Target,
+        quic: &Connection,
+        request: &Request,
+    ) -> Option<(SendStream, RecvStream)> {
+        if body_bytes(request) < MIN_BULK_BYTES
+            || version(quic) < DATA_PATH_VERSION
+            || !allowance(quic).is_zero()
+        {
+            return None;
+        }
+
+        let mut peers = self.peers();
+        let peer = peers.entry(target.clone()).or_default();
+        while let Some((quic_id, idle)) = peer.idle.pop() {
+            let (exchange, sender, receiver) = Exchange::new();
+            if quic_id == quic.stable_id() && idle.send(exchange).is_ok() {
+                return Some((SendStream::Tcp(sender), RecvStream::Tcp(receiver)));
+            }
+        }
+
+        if peer.may_dial()
+            && let Ok(descriptor) = DESCRIPTORS.try_acquire()
+        {
+            peer.dialling += 1;
+            let running = self.clone().run_connection(target.clone(), quic.clone());
+            wmall_tasks::spawn(async move {
+                running.await;
+                drop(descriptor);
+            });
+        }
+        None
+    }
+
+    async fn run_connection(self: Arc<Self>, target: Target, quic: Connection) {
+        let dialling =
+            tokio::time::timeout(SETUP_TIMEOUT, self.dial(&target, quic.remote_address()));
+        let dialled = dialling.await.map_err(io::Error::from).flatten();
+        self.update(&target, |peer| {
+            peer.dialling -= 1;
+            match &dialled {
+                Ok(_) => peer.established += 1,
+                Err(error) => {
+                    tracing::debug!(node = %target.node, %error, "no further TCP connection; using QUIC");
+                    peer.failed_at = Some(Instant::now());
+                }
+            }
+        });
+        let Ok(mut connection) = dialled else { return };
+
+        let carrying = async {
+            while let Some(exchange) = self.next_call(&target, &quic, &mut connection).await
+                && exchange.run(&mut connection, LINGER).await.is_ok()
+            {}
+        };
+        tokio::select! {
+            () = carrying => {}
+            _ = quic.closed() => {}
+        }
+
+        self.update(&target, |peer| {
+            peer.established -= 1;
+            peer.idle.retain(|(_, idle)| !idle.is_closed());
+        });
+    }
+
+    async fn dial(&self, target: &Target, address: SocketAddr) -> io::Result<TcpConnection> {
+        let name = ServerName::try_from(target.node.to_string()).map_err(io::Error::other)?;
+        let socket = TcpStream::connect((address.ip().to_canonical(), address.port())).await?;
+        let mut connection =
+            TcpConnection::from(self.connector.connect(name, prepare(socket)?).await?);
+
+        let is_target = tcp_peer(connection.get_ref().1).is_some_and(|peer| {
+            peer.cluster == self.cluster
+                && peer.role == target.role
+                && !peer.is_revoked(&self.revoked.borrow())
+        });
+        if !is_target {
+            return Err(io::Error::other("the certificate is not that of the node"));
+        }
+
+        send_greeting(&mut connection).await?;
+        receive_greeting(&mut connection).await?;
+        Ok(connection)
+    }
+
+    /// Offers a connection to callers, until it expires or the peer closes it.
+    async fn next_call(
+        &self,
+        target: &Target,
+        quic: &Connection,
+        connection: &mut TcpConnection,
+    ) -> Option<Exchange> {
+        let (idle, mut call) = oneshot::channel();
+        self.update(target, |peer| peer.idle.push((quic.stable_id(), idle)));
+
+        tokio::select! {
+            call = &mut call => return call.ok(),
+            _ = tokio::time::timeout(IDLE_TIMEOUT, connection.fill_buf()) => {}
+        }
+
+        // A call may have arrived at the same moment.
+        call.close();
+        call.try_recv().ok()
+    }
+}

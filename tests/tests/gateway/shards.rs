@@ -1,0 +1,201 @@
+//! Tests the shards that a gateway sends directly to data nodes.
+
+use std::path::Path;
+
+use wmall_client::{Client, ClientConfig, Source};
+use wmall_manifest::{Manifest, Stripe};
+use wmall_proto::chunk::{ChunkCommit, DEFAULT_CHUNK_SIZE, Shard};
+use wmall_proto::receipt::ReceiptProof;
+use wmall_proto::rpc::{
+    Ack, CommitRequest, Condition, DataRequest, MetadataRequest, PutRequest, Response,
+};
+use wmall_proto::{ChunkId, ErrorCode, PoolId, RequestId, UploadId};
+use wmall_transport::{Endpoint, Identity, Members, Target};
+
+use super::*;
+
+const POOL: PoolId = PoolId(1);
+const SCHEME: &str = "rs:2+2";
+
+fn coded_cluster() -> (Cluster, S3) {
+    up(&["--metadata", "1", "--data", "4", "--scheme", SCHEME])
+}
+
+#[test]
+#[ignore = "test-all"]
+fn shards_go_directly_and_survive_a_dead_node() {
+    let (cluster, s3) = coded_cluster();
+    let put = |seed| s3.put(&format!("/blocks/{seed}"), &bytes(seed, 5 * MIB + 1));
+    let tcp = |n| {
+        cluster.metric(
+            &format!("data-{n}"),
+            "wmall_queue{queue=\"tcp_connections\"}",
+        )
+    };
+    wait_until("every data node has a TCP connection", LONG, || {
+        put(1);
+        (1..=4).all(|n| tcp(n) > 0)
+    });
+
+    cluster.devnet("kill", "data-1", &[]);
+    put(2);
+    cluster.devnet("start", "data-1", &[]);
+    cluster.wait_status("the missing shards are rebuilt", LONG, |s| {
+        s["tickets"] == 0
+    });
+
+    for seed in [1, 2] {
+        cluster.run(&["verify", "--deep", &format!("blocks/{seed}")]);
+        assert!(s3.call(&format!("GET /blocks/{seed}")).is(200).body == bytes(seed, 5 * MIB + 1));
+    }
+}
+
+/// A gateway with a faulty encoder.
+struct Writer {
+    config: ClientConfig,
+    admin: Client,
+    gateway: Endpoint,
+    upload: UploadId,
+}
+
+impl Writer {
+    async fn of(cluster: &Cluster) -> Self {
+        let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
+        let identity = Path::new(&cluster.config()).with_file_name("nodes/gateway-1/identity");
+        Self {
+            admin: Client::connect(&config).await.unwrap(),
+            gateway: Endpoint::client(&Identity::load(&identity).unwrap()).unwrap(),
+            upload: UploadId::new(wmall_runtime::clock::now_ms(), [3; 10]),
+            config,
+        }
+    }
+
+    async fn send(
+        &self,
+        content: &[u8],
+        slot: u8,
+        shard: &[u8],
+    ) -> Result<ReceiptProof, ErrorCode> {
+        let chunk = ChunkId::of(content);
+        let topology = self.admin.current_topology().await.unwrap();
+        let (_, row) = topology.row_of(POOL, &chunk).unwrap();
+        let node = topology.node_of(row.slots[usize::from(slot)]).unwrap();
+        let request = DataRequest::Put(PutRequest {
+            upload: self.upload,
+            pool: POOL,
+            chunk,
+            length: shard.len() as u32,
+            row_version: row.version,
+            slot,
+            relay: Vec::new(),
+            ack: Ack::Quorum,
+            shard: Some(Shard {
+                digest: ChunkId::of(shard).0,
+                chunk_length: content.len() as u32,
+            }),
+        });
+
+        let target = Target::data(&node.name, &node.address);
+        let mut call = self
+            .gateway
+            .open(&target, &request.into(), LONG)
+            .await
+            .unwrap();
+        call.write(shard.to_vec().into()).await.unwrap();
+        match call.finish().await.map_err(|error| error.code)?.response {
+            Response::Put(mut outcome) => Ok(outcome.receipts.remove(0).into_proof()),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    async fn commit_with_wrong_shard(&self, content: &[u8], wrong: usize) -> Source {
+        let mut shards = Stripe::new(SCHEME.parse().unwrap())
+            .unwrap()
+            .cut(&[content.to_vec().into()])
+            .unwrap();
+        shards[wrong] = vec![7; content.len() / 2].into();
+        let mut receipts = Vec::new();
+        for (slot, shard) in (0..).zip(&shards).filter(|(slot, _)| *slot != 1) {
+            receipts.push(self.send(content, slot, shard).await.unwrap());
+        }
+
+        let chunk = ChunkId::of(content);
+        let size = content.len() as u64;
+        let id = Manifest::new(size, DEFAULT_CHUNK_SIZE, vec![chunk])
+            .unwrap()
+            .id();
+        let chunks = vec![ChunkCommit {
+            id: chunk,
+            length: size as u32,
+            row_version: self
+                .admin
+                .topology()
+                .row_of(POOL, &chunk)
+                .unwrap()
+                .1
+                .version,
+            digests: shards.iter().map(|shard| ChunkId::of(shard).0).collect(),
+            receipts,
+        }];
+        let commit = CommitRequest::File {
+            upload: self.upload,
+            pool: POOL,
+            id,
+            size,
+            chunk_size: DEFAULT_CHUNK_SIZE,
+            object: None,
+            condition: Condition::None,
+            parts: 0,
+            chunks,
+            ack: Ack::Quorum,
+        };
+
+        let request = RequestId::new(
+            wmall_runtime::clock::now_ms(),
+            wmall_runtime::random::bytes(),
+        );
+        let endpoint =
+            Endpoint::client(&Identity::load(&self.config.identity_dir).unwrap()).unwrap();
+        Members::new(endpoint, &self.config.metadata)
+            .call(&MetadataRequest::Commit { request, commit }.into())
+            .await
+            .unwrap();
+        Source::File(id)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "test-all"]
+async fn wrong_shards_displace_nothing_and_are_detected() {
+    let (cluster, s3) = coded_cluster();
+    let writer = Writer::of(&cluster).await;
+    let stored = bytes(8, 2000);
+    s3.put("/blocks/stored", &stored);
+    cluster.wait_status("all shards are stored", LONG, |s| s["tickets"] == 0);
+    assert_eq!(
+        writer.send(&stored, 0, &[7; 1000]).await,
+        Err(ErrorCode::BadReceipt)
+    );
+    cluster.run(&["verify", "--deep", "blocks/stored"]);
+
+    let staged = bytes(9, 2000);
+    for slot in 0..4 {
+        writer.send(&staged, slot, &[7; 1000]).await.unwrap();
+    }
+    s3.put("/blocks/staged", &staged);
+    cluster.assert_content("blocks/staged", &staged);
+
+    for wrong in [0, 3] {
+        let content = bytes(wrong as u64, 2000);
+        let file = writer.commit_with_wrong_shard(&content, wrong).await;
+        assert_eq!(writer.admin.read(&file, 2000).await.unwrap(), content);
+
+        let report = writer.admin.verify(&file, false, None).await.unwrap();
+        assert_eq!([report.pieces_bad, report.unreadable], [1, 0], "{report:?}");
+    }
+
+    // Slot 1 of these chunks was left out, and is rebuilt in spite of their wrong shards.
+    cluster.wait_status("the missing shards are rebuilt", LONG, |s| {
+        s["tickets"] == 0
+    });
+}
