@@ -11,7 +11,8 @@ UNRELEASED := wmall-tests wmall-fuzz wmall-benches wmall-rbft-sim wmall-codegen
 RELEASED := --workspace $(addprefix --exclude ,$(UNRELEASED))
 TARGET  := $(abspath $(or $(CARGO_TARGET_DIR),target))
 BIN     := $(TARGET)/debug/wmall
-RELEASE := $(TARGET)/release/wmall
+# The benchmarks enable the hooks for fault injection, so their build stays out of target/release.
+RELEASE := $(TARGET)/bench/release/wmall
 NEXTEST := 0.9.143
 DENY    := 0.20.2
 HELM    := 4.2.0
@@ -21,6 +22,10 @@ GARAGE  := 2.2.0
 MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
 PEERS   := $(if $(filter peers batches gateway wan,$(BENCH)),peers)
+# The store's benchmarks run on a network with an MTU of 1500.
+STORE_BENCHES := put get small flood memory striped grants backfill batches sync older move upgrade peers gateway ranges \
+  records million growth
+ISOLATED := $(if $(filter-out $(STORE_BENCHES),$(BENCH)),,./benches/isolated.sh)
 # Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
 TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
 # Directory of input files for `make test-real`.
@@ -171,12 +176,12 @@ audit: ## Check the licences, sources and bans of all dependencies
 	PATH="$$PATH:$(TOOLS)/cargo-deny/bin" $(CARGO) deny --offline check bans licenses sources
 
 bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
-	$(CARGO) build --release -p wmall-cli
+	$(CARGO) build --release -p wmall-cli -p wmall-benches --features wmall-benches/peers --target-dir $(TARGET)/bench
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older operators,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
-	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state wan,$(BENCH)),--features peers) -- $(BENCH)
+	  $(ISOLATED) $(RELEASE)-benches $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
-	for name in ledger transfers allowances due contracts points equity mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger accounts allowances due contracts points equity mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger
@@ -186,6 +191,7 @@ bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 min
 
 peers: # Install the stores that the benchmarks compare with. One that fails to install is reported as missing.
 	-$(call conda,peers,seaweedfs=$(WEED) garage=$(GARAGE) minio-server=$(MINIO))
+	$(if $(filter gateway,$(BENCH)),@$(NEED); need curl curl; need ceph-mon ceph-mon; need ceph-osd ceph-osd; need radosgw radosgw)
 
 vectors: ## Check the test vectors of docs/formats.md with an independent implementation
 	@$(call pip,vectors,tests/vectors/requirements.txt)

@@ -97,7 +97,7 @@ pub(crate) async fn put_rate(devnet: &Devnet, scheme: Option<Scheme>) -> Result<
     Ok(median(rates))
 }
 
-/// Returns the median throughput of a verified get, in bytes per second.
+/// Returns the median throughput of a verified get with an empty page cache, in bytes per second.
 pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
     let store = devnet.connect().await?;
     let options = PutOptions {
@@ -107,6 +107,7 @@ pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
     let summary = store.put(&mut Generated::new(99, SIZE), &options).await?;
     let mut rates = Vec::new();
     for _ in 0..RUNS {
+        crate::machine::empty_page_cache()?;
         let started = Instant::now();
         let mut download = store.get(&Source::File(summary.id), None).await?;
         let mut length = 0;

@@ -22,7 +22,7 @@ use wmall_rbft::ChainId;
 
 use crate::processor::cpu_seconds_of;
 use crate::report::Report;
-use crate::{env_or, median, memory};
+use crate::{RUNS, env_or, median, memory};
 
 pub(crate) const ACCOUNTS: usize = 10_000;
 pub(crate) const RECORD: usize = 512;
@@ -125,7 +125,7 @@ pub(crate) fn chain_of(devnet: &Devnet) -> Result<ChainId> {
     Ok(genesis_of(devnet)?.id())
 }
 
-fn highest_memory(devnet: &Devnet) -> Result<f64> {
+pub(crate) fn highest_memory(devnet: &Devnet) -> Result<f64> {
     let all = validators(devnet)
         .into_iter()
         .map(|(pid, _)| memory::peak(pid));
@@ -308,16 +308,81 @@ pub(crate) async fn load_from(
     (keys, count, bytes): (&[KeyFile], usize, usize),
     make: impl Fn(&KeyFile, u64) -> Vec<u8>,
 ) -> Result<Loaded> {
+    let callers = Callers {
+        per_validator: CALLS,
+        transactions_per_call: AT_ONCE.min((4 << 20) / bytes),
+    };
+    load_by(devnet, chain, keys, count, callers, make).await
+}
+
+/// The connections of a load. Each has one call in flight.
+#[derive(Clone, Copy)]
+struct Callers {
+    per_validator: usize,
+    transactions_per_call: usize,
+}
+
+/// Measures records from many tills, each of which submits one transaction at a time. Alternates with full calls.
+async fn single_calls(
+    devnet: &Devnet,
+    chain: &ChainId,
+    count: usize,
+    report: &mut Report,
+) -> Result<()> {
+    let tills = Callers {
+        per_validator: 32,
+        transactions_per_call: 1,
+    };
+    let full = Load {
+        accounts: ACCOUNTS,
+        count,
+        bytes: RECORD,
+    };
+
+    let mut rates = [Vec::new(), Vec::new()];
+    for _ in 0..RUNS {
+        let keys = (0..ACCOUNTS)
+            .map(|_| KeyFile::generate())
+            .collect::<Result<Vec<_>, _>>()?;
+        let make = |key: &KeyFile, nonce| record(chain, key, nonce, RECORD);
+        rates[0].push(
+            load_by(devnet, chain, &keys, count, tills, make)
+                .await?
+                .rate,
+        );
+        rates[1].push(load(devnet, chain, full).await?.rate);
+    }
+
+    let [single, batched] = rates.map(median);
+    report.share(
+        "one record per call",
+        format!("{single:.0}/s"),
+        format!("100 per call: {batched:.0}/s"),
+        single / batched,
+        0.7,
+    );
+    Ok(())
+}
+
+async fn load_by(
+    devnet: &Devnet,
+    chain: &ChainId,
+    keys: &[KeyFile],
+    count: usize,
+    callers: Callers,
+    make: impl Fn(&KeyFile, u64) -> Vec<u8>,
+) -> Result<Loaded> {
     let all = validators(devnet);
+    let lanes = all.len() * callers.per_validator;
     let mut calls: Vec<Vec<Vec<Bytes>>> = Vec::new();
     // Each account uses one validator and one connection, so that its nonces arrive in order even while the
     // mempool is full. A transaction waiting for an earlier nonce could be evicted.
-    for lane in 0..all.len() * CALLS {
-        let own: Vec<&KeyFile> = keys.iter().skip(lane).step_by(all.len() * CALLS).collect();
+    for lane in 0..lanes {
+        let own: Vec<&KeyFile> = keys.iter().skip(lane).step_by(lanes).collect();
         ensure!(!own.is_empty(), "too few accounts");
-        // Limit each call to 4 MiB, and to one transaction per account.
-        let at_once = AT_ONCE.min((4 << 20) / bytes).min(own.len());
-        let own_count = count / (all.len() * CALLS);
+        // Limit each call to one transaction per account.
+        let at_once = callers.transactions_per_call.min(own.len());
+        let own_count = count / lanes;
         let transaction = |n| Bytes(make(own[n % own.len()], (n / own.len()) as u64));
         let transactions: Vec<Bytes> = (0..own_count).map(transaction).collect();
         calls.push(
@@ -432,7 +497,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let most = checks * cores / count as f64;
     let figure = format!("{rate:.0}/s");
     let what = format!("signed records of 512 B, {count} validators");
-    report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.35);
+    report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.5);
     let split: Vec<String> = PARTS
         .iter()
         .zip(busy)
@@ -455,6 +520,8 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         512.0,
         "MiB",
     );
+    single_calls(devnet, &chain, transactions / 2, report).await?;
+
     let packed = Load {
         accounts: 100,
         count: transactions / 20,

@@ -1,9 +1,10 @@
 //! `make bench`: measures cluster performance against baselines taken in the same run.
 //!
 //! The cluster consists of real processes on this machine. The baselines are one process writing to the same
-//! disk, and one QUIC connection over loopback. Absolute figures depend on the machine; the targets are the
+//! disk, and one QUIC connection. Absolute figures depend on the machine; the targets are the
 //! ratios.
 
+mod accounts;
 mod archive;
 mod backfill;
 #[cfg(feature = "peers")]
@@ -25,6 +26,7 @@ mod grants;
 mod growth;
 mod large;
 mod ledger;
+mod machine;
 mod memory;
 mod million;
 mod network;
@@ -84,6 +86,7 @@ impl Selection {
     fn cluster(&self) -> UpOptions {
         let mut options = UpOptions {
             detach: false,
+            ip: machine::address(),
             ..UpOptions::default()
         };
         match self.0.as_deref() {
@@ -98,7 +101,7 @@ impl Selection {
                 options.settings.condemned_grace = pool_move::GRACE;
             }
             Some("striped") => options.data = 6,
-            Some("ledger" | "opaque" | "transfers" | "points" | "mall") => {
+            Some("ledger" | "opaque" | "points" | "mall") => {
                 options.settings.merchants = if self.is("points") || self.is("mall") {
                     4
                 } else {
@@ -122,6 +125,12 @@ impl Selection {
                     options.settings.segment_blocks,
                     options.settings.snapshot_blocks,
                 ) = (50, 50);
+            }
+            Some("accounts") => {
+                options.validators = 4;
+                options.metadata = 1;
+                options.data = 3;
+                options.settings.index_blocks = 0;
             }
             Some("snapshots" | "recovery") => options.validators = 4,
             Some("backfill") => options.settings.down_grace = backfill::DOWN_GRACE,
@@ -189,7 +198,7 @@ fn main() -> Result<()> {
             &mut report,
         ))?;
     } else if which.is("ranges") {
-        runtime.block_on(peers::gateway::ranges_and_listings(
+        runtime.block_on(peers::ranges::run(
             folder.path(),
             Path::new(&binary),
             &mut report,
@@ -266,7 +275,7 @@ fn main() -> Result<()> {
         let measured = measure(&which, &runtime, &mut devnet, places, &mut report)
             .and_then(|()| measure_long(&which, &runtime, &mut devnet, places, &mut report));
         devnet.down()?;
-        measured?;
+        measured.inspect_err(|_| report.print())?;
     }
     report.print();
     wmall_traces::finish();
@@ -352,7 +361,7 @@ fn measure(
         let reference = network::loopback_rate(folder)?;
         let get = runtime.block_on(large::get_rate(devnet))?;
         report.ratio(
-            "get 1 GiB, verified",
+            "cold get of 1 GiB, verified",
             get,
             "one QUIC connection",
             reference,
@@ -462,6 +471,9 @@ fn measure_long(
     if which.is("ledger") {
         runtime.block_on(ledger::run(devnet, report))?;
     }
+    if which.is("accounts") {
+        runtime.block_on(accounts::run(devnet, binary, report))?;
+    }
     if which.is("points") {
         runtime.block_on(points::run(devnet, (folder, binary), report))?;
         statements::run(report)?;
@@ -475,13 +487,6 @@ fn measure_long(
     if which.is("mall") {
         escrow::run(report)?;
         runtime.block_on(search::run(devnet, report))?;
-    }
-    if which.is("transfers") {
-        runtime.block_on(transfers::run(
-            (devnet, which.cluster()),
-            (folder, binary),
-            report,
-        ))?;
     }
     if which.is("explorer") {
         runtime.block_on(explorer::run(devnet, report))?;

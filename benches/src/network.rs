@@ -1,7 +1,7 @@
 //! Baseline for gets: one connection of the project's transport over loopback, with one stream per MiB. Each
 //! end has its own runtime and thread.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -61,7 +61,7 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
     std::thread::spawn(move || -> Result<()> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+            let any = SocketAddr::from((crate::machine::address(), 0));
             let endpoint = Endpoint::server(any, &source)?;
             announce.send(endpoint.address()?)?;
             endpoint

@@ -33,6 +33,8 @@ impl Release {
             "devnet",
             "up",
             "--detach",
+            "--ip",
+            &crate::machine::address().to_string(),
             "--scheme",
             "3x",
             "--dir",

@@ -3,9 +3,12 @@
 //!
 //! `make bench BENCH=peers` installs them. A system that is not installed is reported as missing.
 
+mod ceph;
 mod garage;
 pub(crate) mod gateway;
+mod https;
 mod minio;
+pub(crate) mod ranges;
 mod s3;
 mod seaweed;
 pub(crate) mod wan;
@@ -82,6 +85,18 @@ fn version(program: &Path, argument: &str) -> Result<String> {
         .to_owned())
 }
 
+fn run_to_end(command: &mut Command) -> Result<()> {
+    let output = command
+        .output()
+        .with_context(|| format!("cannot start {command:?}"))?;
+    ensure!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
+}
+
 /// Child processes that are killed on drop.
 #[derive(Default)]
 struct Processes(Vec<Child>);
@@ -90,8 +105,9 @@ impl Processes {
     /// Starts a process with its output redirected to `log`.
     fn start(&mut self, command: &mut Command, log: &Path) -> Result<()> {
         let log = File::create(log)?;
+        let child = command.stdout(log.try_clone()?).stderr(log).spawn();
         self.0
-            .push(command.stdout(log.try_clone()?).stderr(log).spawn()?);
+            .push(child.with_context(|| format!("cannot start {command:?}; run `make peers`"))?);
         Ok(())
     }
 

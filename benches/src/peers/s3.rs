@@ -1,5 +1,6 @@
 //! The benchmark workload for an S3 API.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -15,25 +16,37 @@ use crate::small::{self, CLIENTS, SIZE};
 
 pub(super) const BUCKET: &str = "bench";
 pub(super) const LARGE: u64 = 1 << 30;
-/// Size of a multipart upload's parts in bytes, and number of parts in flight.
+/// Size of a multipart upload's parts in bytes, and number of parts in flight: the defaults of the AWS CLI.
 const PART: usize = 8 << 20;
-const PARTS: usize = 6;
+const PARTS: usize = 10;
 
 /// One client per concurrent caller.
 pub(super) type Clients = Vec<Arc<AmazonS3>>;
 
 /// Creates an S3 client for the benchmark bucket on a local port.
-pub(super) fn client(port: u16, region: &str, (id, secret): (&str, &str)) -> Result<Arc<AmazonS3>> {
-    let builder = AmazonS3Builder::new()
-        .with_endpoint(format!("http://127.0.0.1:{port}"))
-        .with_allow_http(true)
+pub(super) fn client(port: u16, region: &str, key: (&str, &str)) -> Result<Arc<AmazonS3>> {
+    client_at(([127, 0, 0, 1], port).into(), region, key)
+}
+
+pub(super) fn client_at(
+    address: SocketAddr,
+    region: &str,
+    key: (&str, &str),
+) -> Result<Arc<AmazonS3>> {
+    let builder = builder(region, key)
+        .with_endpoint(format!("http://{address}"))
+        .with_allow_http(true);
+    Ok(Arc::new(builder.build()?))
+}
+
+pub(super) fn builder(region: &str, (id, secret): (&str, &str)) -> AmazonS3Builder {
+    AmazonS3Builder::new()
         .with_region(region)
         .with_bucket_name(BUCKET)
         .with_access_key_id(id)
         .with_secret_access_key(secret)
-        // Avoid hashing every byte again for a payload signature, which TLS would make unnecessary.
-        .with_unsigned_payload(true);
-    Ok(Arc::new(builder.build()?))
+        // As in the AWS CLI over TLS.
+        .with_unsigned_payload(true)
 }
 
 /// Measures small files, then one large file.
@@ -50,9 +63,22 @@ pub(super) async fn run(clients: &[Arc<AmazonS3>], name: &str, report: &mut Repo
 /// Uploads the object `large` in parts, and returns the bytes per second.
 pub(super) async fn put_large(store: &AmazonS3) -> Result<f64> {
     let started = Instant::now();
+    put_in_parts(store, "large", LARGE, PART).await?;
+    Ok(LARGE as f64 / started.elapsed().as_secs_f64())
+}
+
+/// Uploads content that depends on `size` and `part_bytes`.
+pub(super) async fn put_in_parts(
+    store: &AmazonS3,
+    name: &str,
+    size: u64,
+    part_bytes: usize,
+) -> Result<()> {
     let mut upload =
-        WriteMultipart::new_with_chunk_size(store.put_multipart(&"large".into()).await?, PART);
-    let (mut source, mut part) = (Generated::new(7, LARGE), vec![0; 1 << 20]);
+        WriteMultipart::new_with_chunk_size(store.put_multipart(&name.into()).await?, part_bytes);
+    let mut source = Generated::new(size + part_bytes as u64, size);
+    let mut part = vec![0; 1 << 20];
+
     loop {
         let read = source.read(&mut part).await?;
         if read == 0 {
@@ -61,27 +87,30 @@ pub(super) async fn put_large(store: &AmazonS3) -> Result<f64> {
         upload.wait_for_capacity(PARTS).await?;
         upload.write(&part[..read]);
     }
+
     upload.finish().await?;
-    Ok(LARGE as f64 / started.elapsed().as_secs_f64())
+    Ok(())
 }
 
-/// Downloads the object `large` with one request, and returns the bytes per second.
-pub(super) async fn get_large(store: &AmazonS3) -> Result<f64> {
+/// Downloads the object `large` with an empty page cache, and returns the bytes per second.
+async fn get_large(store: &AmazonS3) -> Result<f64> {
+    crate::machine::empty_page_cache()?;
+
     let started = Instant::now();
-    ensure!(
-        length(store, &"large".into()).await? == LARGE,
-        "the downloaded file has the wrong length"
-    );
+    get_whole(store, "large", LARGE).await?;
     Ok(LARGE as f64 / started.elapsed().as_secs_f64())
 }
 
-async fn length(store: &AmazonS3, path: &Path) -> Result<u64> {
-    let mut body = store.get(path).await?.into_stream();
+/// Downloads an object with one request.
+pub(super) async fn get_whole(store: &AmazonS3, name: &str, size: u64) -> Result<()> {
+    let mut body = store.get(&name.into()).await?.into_stream();
     let mut length = 0;
     while let Some(part) = std::future::poll_fn(|context| body.as_mut().poll_next(context)).await {
         length += part?.len() as u64;
     }
-    Ok(length)
+
+    ensure!(length == size, "the downloaded file has the wrong length");
+    Ok(())
 }
 
 pub(super) async fn put(store: Arc<AmazonS3>, name: String) -> Result<()> {
@@ -92,9 +121,5 @@ pub(super) async fn put(store: Arc<AmazonS3>, name: String) -> Result<()> {
 }
 
 pub(super) async fn get(store: Arc<AmazonS3>, name: String) -> Result<()> {
-    ensure!(
-        length(&store, &Path::from(name)).await? == SIZE as u64,
-        "the downloaded file has the wrong length"
-    );
-    Ok(())
+    get_whole(&store, &name, SIZE as u64).await
 }

@@ -1,0 +1,19 @@
+//! The conditions under which the store is measured.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use anyhow::{Context, Result};
+
+/// Returns the address that `isolated.sh` has set up, or else loopback.
+pub(crate) fn address() -> IpAddr {
+    let isolated = std::env::var("WMALL_BENCH_IP")
+        .ok()
+        .and_then(|ip| ip.parse().ok());
+    isolated.unwrap_or(Ipv4Addr::LOCALHOST.into())
+}
+
+pub(crate) fn empty_page_cache() -> Result<()> {
+    rustix::fs::sync();
+    std::fs::write("/proc/sys/vm/drop_caches", "3")
+        .context("cannot empty the page cache; run this benchmark as root")
+}

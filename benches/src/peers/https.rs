@@ -1,0 +1,80 @@
+//! A certificate for the S3 servers, and clients that trust it.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+use anyhow::Result;
+use object_store::{Certificate, ClientOptions};
+
+use super::{run_to_end, s3, until};
+use crate::machine;
+use crate::small::CLIENTS;
+
+/// The access key of the other stores.
+pub(super) const KEY: (&str, &str) = ("bench", "bench-secret");
+const REGION: &str = "us-east-1";
+
+/// The files have the names that MinIO expects.
+pub(super) struct Https {
+    pub(super) directory: PathBuf,
+    pub(super) certificate: PathBuf,
+    pub(super) key: PathBuf,
+}
+
+impl Https {
+    pub(super) fn create(directory: &Path) -> Result<Self> {
+        std::fs::create_dir_all(directory)?;
+        let directory = directory.canonicalize()?;
+        let certificate = directory.join("public.crt");
+        let key = directory.join("private.key");
+
+        let certified = rcgen::generate_simple_self_signed([machine::address().to_string()])?;
+        std::fs::write(&certificate, certified.cert.pem())?;
+        std::fs::write(&key, certified.signing_key.serialize_pem())?;
+        Ok(Self {
+            directory,
+            certificate,
+            key,
+        })
+    }
+
+    pub(super) fn clients(&self, port: u16, key: (&str, &str)) -> Result<s3::Clients> {
+        let options = ClientOptions::new()
+            .with_root_certificate(Certificate::from_pem(&std::fs::read(&self.certificate)?)?)
+            .with_no_system_certificates(true)
+            .with_timeout_disabled();
+        let builder = s3::builder(REGION, key)
+            .with_client_options(options)
+            .with_endpoint(url(port));
+
+        (0..CLIENTS)
+            .map(|_| Ok(Arc::new(builder.clone().build()?)))
+            .collect()
+    }
+
+    /// Creates the bucket in another store, as soon as that store has started.
+    pub(super) async fn create_bucket(&self, port: u16) -> Result<()> {
+        until(|| async {
+            let mut curl = Command::new("curl");
+            curl.args([
+                "-fsS",
+                "-X",
+                "PUT",
+                "-H",
+                "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+            ])
+            .args(["--aws-sigv4", &format!("aws:amz:{REGION}:s3")])
+            .args(["--user", &format!("{}:{}", KEY.0, KEY.1)])
+            .arg("--cacert")
+            .arg(&self.certificate);
+            run_to_end(curl.arg(format!("{}/{}", url(port), s3::BUCKET)))
+        })
+        .await
+    }
+}
+
+pub(super) fn url(port: u16) -> String {
+    format!("https://{}", SocketAddr::new(machine::address(), port))
+}

@@ -1,0 +1,210 @@
+//! `BENCH=ranges` measures short ranges and listings through the gateway, and small requests beside slow transfers.
+
+use std::io::Write;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use object_store::aws::AmazonS3;
+use object_store::{ObjectStore, ObjectStoreExt};
+use wmall_client::{Client, PutOptions};
+use wmall_devnet::Devnet;
+use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
+use wmall_proto::rpc::Reference;
+
+use super::gateway::{new_key, up};
+use super::s3;
+use crate::report::Report;
+use crate::{env_or, machine, median};
+
+pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+    let devnet = up(&directory.join("net"), binary, "3x".parse()?).await?;
+    let (port, id, secret) = new_key(&devnet).await?;
+    let client = s3::client_at(
+        (machine::address(), port).into(),
+        "us-east-1",
+        (&id, &secret),
+    )?;
+
+    ranges(&client, report).await?;
+    beside_slow_transfers(&devnet, &client, report).await?;
+    listings(&devnet.connect().await?, &client, report).await?;
+    Ok(devnet.down()?)
+}
+
+/// Times a small put and get while another key has 500 uploads at 4 KiB/s and 500 downloads that it does not read.
+async fn beside_slow_transfers(
+    devnet: &Devnet,
+    client: &Arc<AmazonS3>,
+    report: &mut Report,
+) -> Result<()> {
+    wmall_runtime::files::raise_limit();
+    let small = async |round: &str| {
+        let mut times = Vec::new();
+        for number in 0..300 {
+            let name = format!("{round}-{number}");
+            times.push(
+                timed(async {
+                    s3::put(client.clone(), name.clone()).await?;
+                    s3::get(client.clone(), name).await
+                })
+                .await?,
+            );
+        }
+        anyhow::Ok(median(times))
+    };
+    client
+        .put(&"slow".into(), wmall_tests::bytes(1, 64 << 20).into())
+        .await?;
+    let usual = small("usual").await?;
+    let (port, id, secret) = new_key(devnet).await?;
+    let other = wmall_tests::s3::S3 {
+        address: format!("{}:{port}", machine::address()),
+        key: Some((id, secret)),
+        region: "us-east-1",
+    };
+    let open = |method, length| {
+        Vec::from_iter(
+            (0..500).map(|_| other.begin(&format!("{method} /{}/slow", s3::BUCKET), &[], length)),
+        )
+    };
+    let uploads = open("PUT", 16 << 20);
+    let sending = tokio::spawn(async move {
+        for group in uploads.chunks(10).cycle() {
+            group
+                .iter()
+                .try_for_each(|mut stream| stream.write_all(&[0; 4096]))?;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        anyhow::Ok(())
+    });
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let _downloads = open("GET", 0);
+    let loaded = small("loaded").await?;
+    ensure!(!sending.is_finished(), "a slow upload was cut off");
+    sending.abort();
+    report.at_most(
+        &format!(
+            "small put and get beside 1,000 slow transfers: {loaded:.1} against {usual:.1} ms"
+        ),
+        loaded / usual,
+        2.0,
+        "×",
+    );
+    Ok(())
+}
+
+/// Returns the milliseconds that `call` takes.
+async fn timed(call: impl Future<Output = Result<()>>) -> Result<f64> {
+    let started = Instant::now();
+    call.await?;
+    Ok(started.elapsed().as_secs_f64() * 1e3)
+}
+
+async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
+    const CHUNK: u64 = DEFAULT_CHUNK_SIZE as u64;
+    const SHORT: u64 = 16 << 10;
+    s3::put_large(store).await?;
+    let read = async |start: u64, length: u64| {
+        let bytes = store
+            .get_range(&"large".into(), start..start + length)
+            .await?;
+        ensure!(
+            bytes.len() as u64 == length,
+            "the range has the wrong length"
+        );
+        Ok(())
+    };
+    let mut times: [Vec<f64>; 4] = Default::default();
+    for chunk in (0..s3::LARGE).step_by(CHUNK as usize) {
+        let somewhere =
+            || chunk + u64::from_le_bytes(wmall_runtime::random::bytes()) % (CHUNK - SHORT);
+        let reads = [
+            (somewhere(), SHORT),
+            (chunk, CHUNK),
+            (somewhere(), SHORT),
+            (chunk, CHUNK),
+        ];
+        for (times, (start, length)) in times.iter_mut().zip(reads) {
+            times.push(timed(read(start, length)).await?);
+        }
+    }
+    let [cold, whole, warm, whole_warm] = times.map(median);
+    let fetch =
+        format!("fetching the 4 MiB chunk: {whole:.2} ms; from the cache: {whole_warm:.2} ms");
+    report.share(
+        "random 16 KiB of a recently read chunk",
+        format!("{warm:.2} ms"),
+        fetch,
+        whole / warm,
+        10.0,
+    );
+    report.plain(
+        "random 16 KiB of a chunk that is not cached",
+        &format!("{cold:.2} ms"),
+        "",
+    );
+    Ok(())
+}
+
+/// Lists 1,000 common prefixes, below which lie 10,000 keys in one case and a million in the other.
+async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<()> {
+    const PREFIXES: u64 = 1000;
+    /// Time for the metadata nodes to finish the compactions that the import has started.
+    const SETTLE: Duration = Duration::from_secs(20);
+    let file = store
+        .put(&mut &b"block"[..], &PutOptions::default())
+        .await?
+        .id;
+    let many = env_or("WMALL_MILLION", 1_000_000);
+    let list = async |keys: u64| {
+        let page = s3
+            .list_with_delimiter(Some(&keys.to_string().into()))
+            .await?;
+        ensure!(
+            page.common_prefixes.len() as u64 == PREFIXES,
+            "the listing is incomplete"
+        );
+        Ok(())
+    };
+    let measure = async |keys| {
+        anyhow::Ok(median(
+            stream::iter(0..21)
+                .then(|_| timed(list(keys)))
+                .try_collect()
+                .await?,
+        ))
+    };
+    let mut took = Vec::new();
+    for keys in [10_000, many] {
+        let name = async |n: u64| {
+            let name = format!("{keys}/{:06}/{n:08}", n % PREFIXES).parse()?;
+            let reference = Reference::Object {
+                bucket: s3::BUCKET.parse()?,
+                name,
+                modified_ms: 0,
+            };
+            anyhow::Ok(store.import(file, reference).await?)
+        };
+        stream::iter(0..keys)
+            .map(name)
+            .buffer_unordered(1024)
+            .try_collect::<()>()
+            .await?;
+        tokio::time::sleep(SETTLE).await;
+        took.push(measure(keys).await?);
+    }
+    let what = format!(
+        "first page of a delimiter listing, {many} keys ({:.1} ms) to 10,000 ({:.1} ms)",
+        took[1], took[0]
+    );
+    report.at_most(&what, took[1] / took[0], 2.0, "×");
+    report.plain(
+        "the 10,000 keys again, next to the others",
+        &format!("{:.1} ms", measure(10_000).await?),
+        "",
+    );
+    Ok(())
+}
