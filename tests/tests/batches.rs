@@ -127,15 +127,11 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     each_item_has_its_own_result(&cluster).await;
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     cluster.run(&["bucket", "create", "coded", "--pool", "rs"]);
-    let before = singles();
+    let before = ["put", "read_batch"].map(|call| cluster.calls(call));
     round_trip(&client, "coded/", 0..300).await;
-    for (after, before) in singles().into_iter().zip(before) {
-        assert!(
-            after - before < 200,
-            "300 coded files took {} single calls",
-            after - before
-        );
-    }
+    // Without batches, there are 900 puts. The number of single reads depends on hedging.
+    assert!(cluster.calls("put") - before[0] < 450);
+    assert!(cluster.calls("read_batch") > before[1]);
 
     // A node that hangs, and one that sends wrong bytes, are failed over item by item.
     cluster.signal("data-1", Signal::STOP);

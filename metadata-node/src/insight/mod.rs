@@ -27,6 +27,9 @@ use crate::leader::history::largest_buckets;
 use crate::leader::{ActivityLog, Graces, Space};
 use crate::status::StatusSource;
 
+/// The number of slots on each disk, for each pool in order.
+type SlotCounts = Vec<BTreeMap<DiskId, u64>>;
+
 /// What the reports keep between requests.
 #[derive(Default)]
 pub(crate) struct InsightCaches {
@@ -36,7 +39,7 @@ pub(crate) struct InsightCaches {
     /// The history, and the time of the last usage sample when it was loaded.
     history: Mutex<(u64, Arc<History>)>,
     /// A cluster map, and its slots by pool and disk.
-    slots: Mutex<(Weak<Topology>, Vec<BTreeMap<DiskId, u64>>)>,
+    slots: Mutex<(Weak<Topology>, SlotCounts)>,
     planning: Mutex<()>,
 }
 
@@ -191,8 +194,7 @@ impl InsightSource {
         Ok(cached.1.clone())
     }
 
-    /// Returns the number of slots on each disk, for each pool in order.
-    fn slot_counts(&self, topology: &Arc<Topology>) -> Vec<BTreeMap<DiskId, u64>> {
+    fn slot_counts(&self, topology: &Arc<Topology>) -> SlotCounts {
         let mut cached = self
             .caches
             .slots

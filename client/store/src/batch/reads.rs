@@ -3,10 +3,11 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::future::{join, join_all, try_join_all};
+use futures_util::future::{FutureExt, join, join_all};
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::oneshot;
 use wmall_proto::grant::Pass;
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, check_limit};
@@ -23,6 +24,8 @@ use crate::store::{ClientInner, unexpected};
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node may send only a trickle.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a shard may at least lag behind the others of its chunk.
+const MIN_SHARD_WAIT: Duration = Duration::from_millis(100);
 
 /// A replica or a shard to read.
 struct PieceRead {
@@ -68,23 +71,6 @@ async fn plan(store: &ClientInner, read: &SmallRead) -> Option<Vec<(Target, Read
     (0..scheme.needed() as u8).map(piece).collect()
 }
 
-/// Returns the time after which a chunk is read alone, with hedging. Within a site, a chunk that needs several disks
-/// does not wait long for the slowest.
-fn longest_wait(store: &ClientInner, reads: &[(Target, ReadRequest)]) -> Duration {
-    const MIN_WAIT: Duration = Duration::from_millis(100);
-    let is_near = || {
-        store
-            .endpoint
-            .allowance(reads.iter().map(|(target, _)| target))
-            .is_zero()
-    };
-
-    match reads {
-        [(_, shard), _, ..] if is_near() => MIN_WAIT.max(2 * store.map.hedge_delay(shard.length)),
-        _ => Duration::MAX,
-    }
-}
-
 async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
     let mut groups: HashMap<Target, Vec<PieceRead>> = HashMap::new();
     let mut chunks = Vec::new();
@@ -92,7 +78,9 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
         let Some(requests) = plan(&store, &read).await else {
             continue;
         };
-        let wait = longest_wait(&store, &requests);
+        let allowance = store
+            .endpoint
+            .allowance(requests.iter().map(|(target, _)| target));
         let pieces = requests.into_iter().map(|(target, request)| {
             let (bytes, piece) = oneshot::channel();
             groups.entry(target).or_default().push(PieceRead {
@@ -102,10 +90,7 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
             });
             piece
         });
-        chunks.push(tokio::time::timeout(
-            wait,
-            deliver(read, pieces.collect(), caller),
-        ));
+        chunks.push(deliver(read, pieces.collect(), allowance, caller));
     }
 
     // The single reads that follow a failure decide whether the node is down, slow or corrupt.
@@ -115,9 +100,35 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
     join(join_all(reads), join_all(chunks)).await;
 }
 
+/// Waits for a chunk's pieces. Gives up on a shard that is much later than the others, because a single read can hedge.
+async fn collect(
+    awaited: Vec<oneshot::Receiver<Vec<u8>>>,
+    allowance: Duration,
+) -> Option<Vec<Vec<u8>>> {
+    let mut pieces = vec![Vec::new(); awaited.len()];
+    let numbered = awaited
+        .into_iter()
+        .enumerate()
+        .map(|(number, piece)| piece.map(move |bytes| (number, bytes)));
+    let mut arriving = FuturesUnordered::from_iter(numbered);
+
+    let started = Instant::now();
+    let mut wait = Duration::MAX;
+    while let Some((number, bytes)) = tokio::time::timeout(wait, arriving.next()).await.ok()? {
+        pieces[number] = bytes.ok()?;
+        wait = MIN_SHARD_WAIT.max(2 * started.elapsed()) + allowance;
+    }
+    Some(pieces)
+}
+
 /// Passes a chunk on if all its pieces arrive, and it is intact.
-async fn deliver(read: SmallRead, pieces: Vec<oneshot::Receiver<Vec<u8>>>, caller: Caller<Bytes>) {
-    let Ok(pieces) = try_join_all(pieces).await else {
+async fn deliver(
+    read: SmallRead,
+    pieces: Vec<oneshot::Receiver<Vec<u8>>>,
+    allowance: Duration,
+    caller: Caller<Bytes>,
+) {
+    let Some(pieces) = collect(pieces, allowance).await else {
         return;
     };
     let mut bytes = match <[_; 1]>::try_from(pieces) {
