@@ -1,4 +1,4 @@
-//! Decides for which chunks a writer sends each shard to its node, and not the whole chunk to a primary.
+//! Decides whether a gateway sends a chunk as shards directly to the data nodes, or whole to a primary.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

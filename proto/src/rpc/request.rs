@@ -250,7 +250,7 @@ pub enum DataRequest {
     ReadPiece(ReadRequest),
     /// Rereads a piece and verifies its hash.
     CheckPiece(CheckRequest),
-    /// Stores many small chunks of replicated pools. Their data follows the request, concatenated. See
+    /// Stores many small chunks. Their data follows the request, concatenated. See
     /// [`super::batch`].
     PutBatch(Vec<PutRequest>),
     /// Reads many small pieces. See [`super::batch`].

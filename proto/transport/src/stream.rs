@@ -94,7 +94,7 @@ impl RecvStream {
         }
     }
 
-    /// Like [`Self::read`], where the stream must not end yet.
+    /// Like [`Self::read`], but the end of the stream is an error.
     pub(crate) async fn read_more(&mut self, most: usize) -> Result<Bytes, StreamError> {
         self.read(most).await?.ok_or(StreamError::Truncated)
     }

@@ -98,7 +98,7 @@ impl FrameReceiver {
     }
 }
 
-/// How much a connection spends on finishing a call that its own side has dropped.
+/// Limits on draining a call that was dropped locally. Past either limit, the connection is closed and not reused.
 #[derive(Clone, Copy)]
 pub(crate) struct Linger {
     pub(crate) time: Duration,

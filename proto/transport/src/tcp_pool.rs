@@ -31,11 +31,12 @@ use crate::tls::{DATA_PATH_VERSION, tcp_peer, version};
 /// Smaller bodies stay on QUIC.
 const MIN_BULK_BYTES: u64 = 192 << 10;
 const MAX_PER_PEER: usize = 24;
-/// Shorter than the timeout of a put, so that its retry finds no connection that a firewall has cut.
+/// Time after which an idle connection is closed. It is shorter than a put's timeout, so that a retry does not pick
+/// another connection whose packets a firewall drops.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a failed dial during which no new dial is attempted.
 const BACKOFF: Duration = Duration::from_secs(10);
-/// Beyond this, a new connection costs less than the rest of a cancelled download.
+/// Limits on draining a cancelled download. Beyond them, closing the connection and dialling again is cheaper.
 const LINGER: Linger = Linger {
     time: Duration::from_secs(1),
     discarded_bytes: 1 << 20,
@@ -44,7 +45,7 @@ const LINGER: Linger = Linger {
 /// The file descriptors that all endpoints of a process may use for outgoing connections.
 static DESCRIPTORS: Semaphore = Semaphore::const_new(160);
 
-/// Returns the most bytes that a request or its response has in its body.
+/// Returns the body size of a put, or the maximum body size of the response to a read.
 fn body_bytes(request: &Request) -> u64 {
     let (Request::Data(request) | Request::Granted(_, request)) = request else {
         return 0;
@@ -62,7 +63,7 @@ fn body_bytes(request: &Request) -> u64 {
 /// The connections to one peer.
 #[derive(Default)]
 struct PeerConnections {
-    /// The most recently used is last. Each has the id of its QUIC connection.
+    /// Idle TCP connections, most recently used last, each with the id of the QUIC connection that it depends on.
     idle: Vec<(usize, oneshot::Sender<Exchange>)>,
     established: usize,
     dialling: usize,

@@ -18,7 +18,7 @@ const MIN_PART_BYTES: usize = 16 << 10;
 const MEMORY: u64 = 8 * JOB_BYTES as u64;
 
 pub(super) struct BodyHasher {
-    /// Empty while a job has them.
+    /// `None` while the running job owns the digests.
     digests: Option<Digests>,
     job: Option<BoxFuture<'static, Option<Digests>>>,
     waiting: Vec<Bytes>,
@@ -76,7 +76,7 @@ impl BodyHasher {
         ))
     }
 
-    /// Hashes all parts so far, and returns their memory.
+    /// Hashes all parts so far, and releases the memory lease.
     pub(super) async fn release_memory(&mut self) -> S3Result {
         self.digests = Some(self.finish().await?);
         Ok(())
