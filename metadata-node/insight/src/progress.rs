@@ -68,7 +68,7 @@ impl Recovery {
             let is_down = node
                 .disks
                 .iter()
-                .all(|disk| work.down_disks.contains(&disk.id));
+                .all(|disk| disk.quarantined || work.down_disks.contains(&disk.id));
             let grace = work
                 .repair_delay_ms
                 .filter(|_| !is_down)
