@@ -224,3 +224,44 @@ fn pages_of_an_account_prove_every_holding_exactly_once() {
         assert_eq!(assets, Vec::from_iter(0..expected));
     }
 }
+
+#[test]
+fn lookup_skips_the_pages_above_a_large_table() {
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    struct Counted(BTreeMap<PageId, Vec<u8>>, AtomicUsize);
+
+    impl Pages for Counted {
+        fn page(&self, id: &PageId) -> Result<Option<Vec<u8>>, StateError> {
+            self.1.fetch_add(1, Relaxed);
+            self.0.page(id)
+        }
+    }
+
+    // The prefixes of the tables differ only in their last byte.
+    let key = |table: u128, entry: u8| crate::keys::join(&table.to_be_bytes(), &[entry]);
+    let mut pages = Counted(BTreeMap::new(), 0.into());
+    for sizes in [[100, 3, 0], [2, 0, 100], [100, 40, 1]] {
+        let entries = (0..3).flat_map(|table| (0..120).map(move |entry| (table, entry)));
+        let writes: Writes = entries
+            .map(|(table, entry)| {
+                (
+                    key(16 * table as u128, entry),
+                    (entry < sizes[table]).then(|| vec![sizes[table]]),
+                )
+            })
+            .collect();
+        for (id, page) in update(&pages, &writes).unwrap().pages {
+            pages.0.remove(&id);
+            pages.0.extend(page.map(|page| (id, page)));
+        }
+
+        for (key, value) in &writes {
+            assert_eq!(PagedState(&pages).get(key).unwrap(), *value);
+        }
+    }
+
+    pages.1.store(0, Relaxed);
+    PagedState(&pages).get(&key(0, 7)).unwrap();
+    assert_eq!(pages.1.into_inner(), 4);
+}
