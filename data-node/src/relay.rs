@@ -18,7 +18,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{DataRequest, PutRequest, Response, SlotFailure};
 use wmall_proto::{ErrorCode, PgRow, RpcError};
 use wmall_tasks::SpawnBoxed;
-use wmall_transport::progress::{self, Progress};
+use wmall_transport::progress::{self, Progress, STRAGGLER_GRACE};
 use wmall_transport::{Endpoint, Target};
 
 use crate::room::PutReservation;
@@ -26,8 +26,6 @@ use crate::topology_cache::TopologyView;
 
 /// How long a relay may make no progress. Shorter than the client's timeout.
 pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the remaining slots may make no progress once a quorum has returned receipts.
-pub(crate) const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
 pub(crate) fn local_timeout() -> RpcError {
     RpcError::new(

@@ -40,12 +40,12 @@ impl DirectShards {
         self.memory.clone().try_acquire_many_owned(bytes).ok()
     }
 
-    /// Records that a data node has encoded a chunk differently. Either side may be at fault.
+    /// Records that two encodings of a chunk differ. If one is from a data node, either side may be at fault.
     pub(crate) fn record_mismatch(&self) {
         if self.is_enabled.swap(false, Relaxed) {
             tracing::error!(
                 name: "a_primary_encoded_other_shards",
-                "a data node encoded a chunk differently; until a restart, data nodes check every chunk of this \
+                "two encodings of a chunk differ; until a restart, data nodes check every chunk of this \
                  gateway; run `wmall verify` on recent uploads"
             );
         }

@@ -24,7 +24,7 @@ use super::{
     receipts_wanted, write,
 };
 use crate::disk::{DiskStore, NewPiece, ShardSignature};
-use crate::relay::{RELAY_TIMEOUT, STRAGGLER_GRACE, local_timeout};
+use crate::relay::{RELAY_TIMEOUT, local_timeout};
 use crate::topology_cache::TopologyView;
 
 /// Identifies a piece of the batch: the index of its chunk, and its slot.
@@ -96,7 +96,7 @@ impl PutHandler {
         }
         let mut running = JoinSet::new();
         let relayed = Progress::default();
-        let grace = STRAGGLER_GRACE
+        let grace = progress::STRAGGLER_GRACE
             + self
                 .endpoint
                 .allowance(plan.relays.values().map(|(target, _)| target));

@@ -73,6 +73,16 @@ impl Stripe {
         Ok(self.cut(parts)?.into_iter().map(hashed).collect())
     }
 
+    /// Checks a whole stripe for accidental errors, at a fraction of the cost of encoding it. Internal and unstable.
+    #[doc(hidden)]
+    pub fn parity_matches(&self, shards: &[Bytes]) -> bool {
+        // The code is linear, so the folded shards form a stripe too.
+        let folded = Vec::from_iter(shards.iter().map(|shard| fold(shard)));
+        folded
+            .get(..self.data)
+            .is_some_and(|data| self.cut(data).is_ok_and(|again| again == folded))
+    }
+
     /// Decodes a chunk of `length` bytes from any `data` of its shards, which are indexed by slot.
     ///
     /// # Errors
@@ -182,6 +192,22 @@ fn piece_of(parts: &[Bytes], start: usize, length: usize) -> Bytes {
     copied.into()
 }
 
+/// Returns the XOR of a shard's blocks.
+fn fold(shard: &[u8]) -> Bytes {
+    // An odd number of words, so that the same error in two pages of memory rarely cancels.
+    let mut sum = [0u128; 63];
+    let (words, rest) = shard.as_chunks();
+    for block in words.chunks(sum.len()) {
+        for (sum, word) in sum.iter_mut().zip(block) {
+            *sum ^= u128::from_ne_bytes(*word);
+        }
+    }
+
+    [sum.map(u128::to_ne_bytes).as_flattened(), rest]
+        .concat()
+        .into()
+}
+
 /// Truncates `parts` to their first `length` bytes.
 fn clipped(parts: Vec<Bytes>, length: usize) -> Vec<Bytes> {
     let mut left = length;
@@ -203,6 +229,25 @@ mod tests {
 
     fn stripe(scheme: &str) -> Stripe {
         Stripe::new(scheme.parse().unwrap()).unwrap()
+    }
+
+    proptest! {
+        #[test]
+        fn parity_check_finds_a_wrong_byte(
+            chunk in prop::collection::vec(any::<u8>(), 1..10_000),
+            slot in 0..6usize,
+            at: prop::sample::Index,
+            error in 1..=u8::MAX,
+        ) {
+            let stripe = stripe("rs:4+2");
+            let mut shards = stripe.cut(&[chunk.into()]).unwrap();
+            prop_assert!(stripe.parity_matches(&shards));
+
+            let mut wrong = shards[slot].to_vec();
+            *at.get_mut(&mut wrong) ^= error;
+            shards[slot] = wrong.into();
+            prop_assert!(!stripe.parity_matches(&shards));
+        }
     }
 
     fn sample(length: usize) -> Vec<u8> {

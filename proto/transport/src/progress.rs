@@ -14,6 +14,9 @@ use tokio::time::error::Elapsed;
 const STEP: usize = 8 << 10;
 /// Interval at which progress is passed on to a remote caller, or to work that shares it.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(200);
+/// How long the remaining slots of a put may make no progress once there are enough receipts. Internal and unstable.
+#[doc(hidden)]
+pub const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
 struct Scope {
     progress: Progress,

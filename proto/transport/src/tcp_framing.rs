@@ -151,6 +151,7 @@ impl Exchange {
             incoming,
             mut reset,
         } = self;
+        widen_send_buffer(connection);
         let (reader, writer) = tokio::io::split(connection);
 
         let moving = async {
@@ -171,6 +172,15 @@ impl Exchange {
             () = abandoned => Err(io::ErrorKind::ConnectionAborted.into()),
             moved = moving => moved,
         }
+    }
+}
+
+/// Lets rustls send a frame with one system call. By default it buffers 64 KiB.
+fn widen_send_buffer(connection: &mut TcpConnection) {
+    let limit = Some(MAX_FRAME + size_of::<u32>());
+    match connection {
+        TlsStream::Client(stream) => stream.get_mut().1.set_buffer_limit(limit),
+        TlsStream::Server(stream) => stream.get_mut().1.set_buffer_limit(limit),
     }
 }
 

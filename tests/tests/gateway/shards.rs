@@ -37,6 +37,22 @@ fn shards_go_directly_and_survive_a_dead_node() {
         (1..=4).all(|n| tcp(n) > 0)
     });
 
+    // The shards are twice as large as the chunk that a primary would get.
+    let received = || -> u64 {
+        let of = |n| {
+            cluster.metric(
+                &format!("data-{n}"),
+                "wmall_client_bytes_total{direction=\"written\"}",
+            )
+        };
+        (1..=4).map(of).sum()
+    };
+    wait_until("the gateway sends shards", LONG, || {
+        let before = received();
+        put(1);
+        received() - before >= 10 * MIB as u64
+    });
+
     cluster.devnet("kill", "data-1", &[]);
     put(2);
     cluster.devnet("start", "data-1", &[]);

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use wmall_manifest::Stripe;
 use wmall_proto::chunk::{ChunkCommit, Shard};
 use wmall_proto::grant::possession;
 use wmall_proto::receipt::SignedReceipt;
@@ -102,16 +101,8 @@ impl ChunkPut {
 
     /// Returns what a slot stores of a chunk.
     fn piece(&self, chunk: &Bytes, slot: u8) -> Option<Bytes> {
-        let scheme = self.store.map.topology().pools.get(&self.pool)?.pool.scheme;
-        if !scheme.is_striped() {
-            return Some(chunk.clone());
-        }
-        Stripe::new(scheme)
-            .ok()?
-            .cut(std::slice::from_ref(chunk))
-            .ok()?
-            .into_iter()
-            .nth(slot.into())
+        let (shards, _) = self.encode(chunk).ok()?;
+        Some(shards.get(usize::from(slot)).unwrap_or(chunk).clone())
     }
 
     /// Returns the slot's receipt if it stores the piece. Any error counts as "not stored", including that of an

@@ -1,21 +1,18 @@
 //! Sends each shard of a chunk to its own node. This is only a first attempt: retries go through a primary.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::task::JoinSet;
 use tracing::Instrument;
+use wmall_manifest::Stripe;
 use wmall_proto::chunk::{ChunkCommit, PieceDigest, Shard};
 use wmall_proto::rpc::PutRequest;
 use wmall_proto::{ChunkId, RpcError};
 use wmall_tasks::SpawnBoxed;
-use wmall_transport::progress::{Progress, inherit};
+use wmall_transport::progress::{Progress, STRAGGLER_GRACE, inherit};
 
 use super::chunk::{ChunkPut, Receipts};
-
-/// How long the remaining slots may make no progress once there are enough receipts.
-const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
 impl ChunkPut {
     /// Sends a chunk, as shards if this client may do so.
@@ -63,6 +60,13 @@ impl ChunkPut {
         if !store.endpoint.have_coded_paths(targets())
             || !store.endpoint.allowance(targets()).is_zero()
         {
+            return None;
+        }
+
+        // No data node can check a single shard, so look for an error between encoding and hashing here.
+        let stripe = Stripe::new(topology.pools.get(&self.pool)?.pool.scheme).ok()?;
+        if !stripe.parity_matches(&shards) {
+            store.direct_shards.record_mismatch();
             return None;
         }
 
