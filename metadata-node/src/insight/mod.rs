@@ -4,7 +4,7 @@ mod plan;
 mod scan;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use wmall_insight::accounts::{ByteAccount, Holdings};
@@ -27,8 +27,13 @@ use crate::leader::history::largest_buckets;
 use crate::leader::{ActivityLog, Graces, Space};
 use crate::status::StatusSource;
 
-/// The number of slots on each disk, for each pool in order.
-type SlotCounts = Vec<BTreeMap<DiskId, u64>>;
+fn slots_by_disk(rows: &[wmall_proto::PgRow]) -> BTreeMap<DiskId, u64> {
+    let mut slots = BTreeMap::new();
+    for disk in rows.iter().flat_map(|row| &row.slots) {
+        *slots.entry(*disk).or_default() += 1;
+    }
+    slots
+}
 
 /// What the reports keep between requests.
 #[derive(Default)]
@@ -38,8 +43,6 @@ pub(crate) struct InsightCaches {
     buckets: CachedScan<Vec<Bucket>>,
     /// The history, and the time of the last usage sample when it was loaded.
     history: Mutex<(u64, Arc<History>)>,
-    /// A cluster map, and its slots by pool and disk.
-    slots: Mutex<(Weak<Topology>, SlotCounts)>,
     planning: Mutex<()>,
 }
 
@@ -194,28 +197,6 @@ impl InsightSource {
         Ok(cached.1.clone())
     }
 
-    fn slot_counts(&self, topology: &Arc<Topology>) -> SlotCounts {
-        let mut cached = self
-            .caches
-            .slots
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let (counted, counts) = &mut *cached;
-
-        if !counted.ptr_eq(&Arc::downgrade(topology)) {
-            let pools = topology.pools.values().map(|table| {
-                let mut slots = BTreeMap::new();
-                for disk in table.rows.iter().flat_map(|row| &row.slots) {
-                    *slots.entry(*disk).or_default() += 1;
-                }
-                slots
-            });
-            *counts = pools.collect();
-            *counted = Arc::downgrade(topology);
-        }
-        counts.clone()
-    }
-
     /// The trend leaves out the lifecycle rules of the `moved` buckets, whose savings were measured in their old pools.
     fn inventory(
         &self,
@@ -232,17 +213,12 @@ impl InsightSource {
         let (_, counters) = state.counters();
         let history = self.history()?;
 
-        let pools =
-            topology
-                .pools
-                .iter()
-                .zip(self.slot_counts(topology))
-                .map(|((id, table), slots)| PoolFacts {
-                    pool: table.pool.clone(),
-                    bytes: counters.pools.get(id).map_or(0, |pool| pool.bytes),
-                    growth_per_day: history.pools.get(table.pool.name.as_str()).copied(),
-                    slots,
-                });
+        let pools = topology.pools.iter().map(|(id, table)| PoolFacts {
+            pool: table.pool.clone(),
+            bytes: counters.pools.get(id).map_or(0, |pool| pool.bytes),
+            growth_per_day: history.pools.get(table.pool.name.as_str()).copied(),
+            slots: slots_by_disk(&table.rows),
+        });
 
         // `Space` has the disks of known nodes, in the order of their ids.
         let ids = topology

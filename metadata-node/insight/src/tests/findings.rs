@@ -159,8 +159,17 @@ fn new_leader_shows_a_running_repair() {
     survey.status.nodes[0].silent_ms = None;
     survey.work.repair_delay_ms = Some(65_000);
     survey.work.down_disks = vec![DiskId(1)];
+    let repairing = Recovery::Repairing { eta_ms: None };
+    assert_eq!(Recovery::of(&survey), repairing);
 
-    assert_eq!(Recovery::of(&survey), Recovery::Repairing { eta_ms: None });
+    // The node's second disk is still within the repair delay, unless it is quarantined.
+    let mut second = survey.status.nodes[0].disks[0].clone();
+    second.id = DiskId(99);
+    survey.status.nodes[0].disks.push(second);
+    assert_ne!(Recovery::of(&survey), repairing);
+
+    survey.status.nodes[0].disks[1].quarantined = true;
+    assert_eq!(Recovery::of(&survey), repairing);
 }
 
 #[test]
