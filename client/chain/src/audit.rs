@@ -130,13 +130,18 @@ impl ChainClient {
     }
 
     /// Has a validator check the modules' invariants on its final state, and returns the first one that is broken. The
-    /// result has no proof.
+    /// result has no proof. The call may take up to an hour.
     ///
     /// # Errors
     ///
     /// [`ChainError::Refused`] if the validator is of an earlier release or is busy, or the token is not an auditor's.
     pub async fn broken_invariant(&self) -> Result<Option<String>, ChainError> {
-        self.nearest().await?.invariants().await.map_err(failed)
+        self.network
+            .dial_for_long_call()
+            .await?
+            .invariants()
+            .await
+            .map_err(failed)
     }
 
     /// Returns the health findings about scheduled actions and disputes.

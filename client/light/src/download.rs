@@ -1,4 +1,4 @@
-//! Fetches blocks, which can take longer than one call's timeout on a slow link.
+//! Calls that can outlast the usual timeout, such as fetching a block on a slow link.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,6 +24,29 @@ const MIN_BYTES: usize = 32 << 10;
 const LONGEST: Duration = Duration::from_secs(3600);
 
 impl Network {
+    /// Connects to the nearest up-to-date validator, for a call that reads its whole state.
+    pub async fn dial_for_long_call(&self) -> Result<WsClient, ChainError> {
+        let mut statuses = self.statuses().await;
+        statuses.rotate_left(self.nearest().await);
+
+        let (validator, status) = statuses
+            .into_iter()
+            .min_by_key(|(_, status)| {
+                status
+                    .as_ref()
+                    .map(|status| status.is_behind())
+                    .map_err(drop)
+            })
+            .ok_or_else(|| {
+                ChainError::Unreachable("the configuration lists no validators".into())
+            })?;
+        status?;
+
+        self.dialer
+            .dial_counting(&validator, LONGEST, Arc::default())
+            .await
+    }
+
     /// Fetches a block with its proof, unverified. If `client` times out, downloads the block from the first
     /// validator that keeps sending.
     pub async fn fetch_block(
