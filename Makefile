@@ -21,10 +21,9 @@ WEED    := 4.18
 GARAGE  := 2.2.0
 MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
-PEERS   := $(if $(filter peers batches gateway wan,$(BENCH)),peers)
+PEERS   := $(if $(filter batches gateway wan,$(BENCH)),peers)
 # The store's benchmarks run on a network with an MTU of 1500.
-STORE_BENCHES := put get small flood memory striped grants backfill batches sync older move upgrade peers gateway ranges \
-  records million growth
+STORE_BENCHES := put get small flood memory grants backfill batches sync older move upgrade gateway ranges growth
 ISOLATED := $(if $(filter-out $(STORE_BENCHES),$(BENCH)),,./benches/isolated.sh)
 # Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
 TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
@@ -38,7 +37,7 @@ export WMALL_INVOICES = $(abspath $(INVOICES))
 # The last release.
 LAST    := 90a1761a
 # An earlier release and its binary, for `make bench BENCH=older`.
-OLD     ?= $(if $(filter operators,$(BENCH)),$(LAST),11ddd0a)
+OLD     ?= $(LAST)
 OLD_BIN ?= $$(PROFILE=release ./tests/older.sh $(OLD))/wmall
 HAS_NEXTEST = $(shell $(CARGO) nextest show-config version >/dev/null 2>&1 && echo yes)
 RUN      = $(CARGO) nextest run $(addprefix -j,$(WMALL_LANES))

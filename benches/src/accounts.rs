@@ -2,19 +2,20 @@
 //! transfers at a tenth of that size and at the end, audits the chain, and wipes a validator.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use wmall_chain_api::{ChainApiClient, KeyFile};
-use wmall_chain_runtime::assets::{Act, MAX_OUTPUTS};
+use wmall_chain_runtime::assets::MAX_OUTPUTS;
 use wmall_devnet::Devnet;
-use wmall_ledger::AccountId;
+use wmall_ledger::{AccountId, CertifiedCheckpoint, decode};
 
 use crate::ledger::{ACCOUNTS, chain_of, connect, highest_memory, load_from, signed, validators};
-use crate::recovery::{wait_until_archived, wipe_and_recover};
+use crate::recovery::{status, wait_until_archived, wipe_and_recover};
 use crate::report::Report;
-use crate::transfers::{ASSET, funded};
+use crate::transfers::{funded, payment};
 use crate::{RUNS, env_or, median, memory, mib};
 
 /// Transactions in one step of the growth, which creates about a quarter of a million accounts.
@@ -43,16 +44,7 @@ async fn pay(
 
     let transfer = |key: &KeyFile, nonce| {
         let outputs = (0..outputs).map(|_| (account(payee()), 1)).collect();
-        signed(
-            &chain,
-            key,
-            nonce,
-            Act::Transfer {
-                asset: ASSET,
-                outputs,
-            }
-            .body(),
-        )
+        signed(&chain, key, nonce, payment(outputs))
     };
     Ok(
         load_from(devnet, &chain, (&keys, count, 256 + 40 * outputs), transfer)
@@ -61,40 +53,51 @@ async fn pay(
     )
 }
 
-/// Creates accounts until there are `wanted`, and returns the rate of transfers to random ones.
-async fn rate_at(devnet: &Devnet, created: &Cell<u64>, wanted: u64) -> Result<f64> {
-    while created.get() < wanted {
-        let rate = pay(devnet, 32, STEP, MAX_OUTPUTS, || {
-            created.replace(created.get() + 1)
-        })
-        .await?;
+/// Creates the accounts in the order of their ids, which changes far fewer pages of the state than a random order.
+async fn create(devnet: &Devnet, numbers: Range<u64>) -> Result<()> {
+    let mut numbers = Vec::from_iter(numbers);
+    numbers.sort_by_cached_key(|number| account(*number));
+
+    for step in numbers.chunks(STEP * MAX_OUTPUTS) {
+        let next = Cell::new(0);
+        let payee = || step[next.replace(next.get() + 1) % step.len()];
+        let rate = pay(devnet, 32, STEP, MAX_OUTPUTS, payee).await?;
         eprintln!(
             "{} accounts, {:.0}/s",
-            created.get(),
+            step.len(),
             rate * MAX_OUTPUTS as f64
         );
     }
+    Ok(())
+}
 
+/// Returns the rate of transfers to random ones among the first `created` accounts.
+async fn rate_among(devnet: &Devnet, created: u64) -> Result<f64> {
     let mut rates = Vec::new();
     for _ in 0..RUNS {
-        let any = || u64::from_le_bytes(wmall_runtime::random::bytes()) % created.get();
+        let any = || u64::from_le_bytes(wmall_runtime::random::bytes()) % created;
         rates.push(pay(devnet, ACCOUNTS, TRANSFERS, 1, any).await?);
     }
     eprintln!("transfers per second: {rates:.0?}");
 
-    let last = connect(validators(devnet)[0].1)
+    let checkpoint = connect(validators(devnet)[0].1)
         .await?
-        .account(account(created.get() - 1).into(), None)
+        .checkpoint(None)
         .await?;
-    ensure!(!last.holdings.is_empty(), "the accounts were not funded");
+    let leaves = decode::<CertifiedCheckpoint>(&checkpoint.0)?
+        .checkpoint
+        .leaves;
+    ensure!(leaves > created, "the state has only {leaves} keys");
     Ok(median(rates))
 }
 
 pub(crate) async fn run(devnet: &mut Devnet, binary: &Path, report: &mut Report) -> Result<()> {
     let accounts = env_or("WMALL_ACCOUNTS", 10_000_000);
-    let created = Cell::new(0);
-    let few = rate_at(devnet, &created, accounts / 10).await?;
-    let many = rate_at(devnet, &created, accounts).await?;
+    create(devnet, 0..accounts / 10).await?;
+    let few = rate_among(devnet, accounts / 10).await?;
+    create(devnet, accounts / 10..accounts).await?;
+    let many = rate_among(devnet, accounts).await?;
+
     report.share(
         &format!("transfers among {accounts} accounts"),
         format!("{many:.0}/s"),
@@ -109,6 +112,9 @@ pub(crate) async fn run(devnet: &mut Devnet, binary: &Path, report: &mut Report)
     );
 
     let end = wait_until_archived(devnet).await?;
+    // The command only warns if it cannot check the invariants.
+    let broken = connect(validators(devnet)[0].1).await?.invariants().await?;
+    ensure!(broken.is_none(), "an invariant is broken: {broken:?}");
     let config = devnet.layout().client().display().to_string();
     let started = Instant::now();
     let (peak, _) = memory::watched(binary, &["--config", &config, "chain", "audit"])?;
@@ -128,10 +134,34 @@ pub(crate) async fn run(devnet: &mut Devnet, binary: &Path, report: &mut Report)
         "MiB",
     );
 
+    rejoin(devnet, end, report).await
+}
+
+/// Wipes a validator, and then stops another, so that the chain needs the wiped validator's votes.
+async fn rejoin(devnet: &mut Devnet, end: u64, report: &mut Report) -> Result<()> {
     let seconds = wipe_and_recover(devnet, end).await?;
+    let peak = mib(memory::peak(validators(devnet)[1].0)?);
+    report.at_most(
+        &format!("memory of a wiped validator, which catches up in {seconds:.0} s"),
+        peak,
+        1024.0,
+        "MiB",
+    );
+
+    let started = Instant::now();
+    while status(devnet, 1).await?.state != status(devnet, 0).await?.state {
+        ensure!(
+            started.elapsed() < Duration::from_secs(120),
+            "the wiped validator does not vote"
+        );
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+
+    devnet.kill("validator-4")?;
+    funded(devnet, 1, 1).await?;
     report.plain(
-        "recovery time of a wiped validator",
-        &format!("{seconds:.0} s"),
+        "further time until a block with its vote",
+        &format!("{:.0?}", started.elapsed()),
         "",
     );
     Ok(())

@@ -28,11 +28,6 @@ impl Child {
         self.process.id()
     }
 
-    /// Kills the process with SIGKILL.
-    pub(crate) fn kill(mut self) -> Result<()> {
-        Ok(self.process.kill()?)
-    }
-
     /// Sends an empty line as a request, and returns the numbers in the response.
     pub(crate) fn ask(&mut self) -> Result<Vec<f64>> {
         writeln!(self.process.stdin.as_mut().context("no stdin")?)?;

@@ -8,7 +8,6 @@ use anyhow::Result;
 use tokio::io::{AsyncRead, ReadBuf};
 use wmall_client::{PutOptions, Source};
 use wmall_devnet::Devnet;
-use wmall_proto::Scheme;
 use wmall_proto::rpc::Ack;
 
 use crate::{RUNS, median};
@@ -65,24 +64,11 @@ impl AsyncRead for Generated {
     }
 }
 
-/// Returns the median throughput, in bytes per second, of a put that waits for every piece. Uses the first
-/// pool if `scheme` is `None`.
-pub(crate) async fn put_rate(devnet: &Devnet, scheme: Option<Scheme>) -> Result<f64> {
+/// Returns the median throughput, in bytes per second, of a put that waits for every piece.
+pub(crate) async fn put_rate(devnet: &Devnet) -> Result<f64> {
     let store = devnet.connect().await?;
-    let pool = if scheme.is_none() {
-        store
-            .topology()
-            .pools
-            .values()
-            .next()
-            .map(|t| t.pool.name.clone())
-    } else {
-        None
-    };
     let options = PutOptions {
         ack: Ack::All,
-        scheme,
-        pool,
         ..PutOptions::default()
     };
     let mut rates = Vec::new();

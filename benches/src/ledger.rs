@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ed25519_zebra::{Signature, SigningKey, VerificationKeyBytes, batch};
 use jsonrpsee_ws_client::{WsClient, WsClientBuilder};
-use rand_core::OsRng;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng;
 use tokio::task::JoinSet;
 use wmall_chain_api::{Bytes, ChainApiClient, GenesisFiles, Hex, KeyFile, Stage};
 use wmall_chain_runtime::records::Record;
@@ -76,7 +77,7 @@ fn checks_per_second() -> Result<f64> {
     for some in signed.chunks(256) {
         let mut together = batch::Verifier::new();
         some.iter().for_each(|signed| together.queue(*signed));
-        together.verify(OsRng)?;
+        together.verify(ChaCha20Rng::from_seed(wmall_runtime::random::bytes()))?;
     }
     Ok(messages.len() as f64 / started.elapsed().as_secs_f64())
 }
@@ -435,24 +436,32 @@ async fn load_by(
     })
 }
 
+/// Submits one record, and returns the seconds until it is ordered and until it is final.
+pub(crate) async fn time_one_record(client: &WsClient, chain: &ChainId) -> Result<[f64; 2]> {
+    let transaction = record(chain, &KeyFile::generate()?, 0, RECORD);
+
+    let started = Instant::now();
+    let answers = client.submit(vec![Bytes(transaction)]).await?;
+    let id: Hex = answers
+        .first()
+        .and_then(|answer| answer.id)
+        .context("the transaction was not accepted")?;
+    client.wait(id, Stage::Ordered, 30_000).await?;
+    let ordered = started.elapsed();
+    client.wait(id, Stage::Final, 30_000).await?;
+
+    Ok([ordered, started.elapsed()].map(|time| time.as_secs_f64()))
+}
+
 /// Returns the median milliseconds until a transaction on an idle chain is ordered, and until it is final.
 async fn alone(devnet: &Devnet, chain: &ChainId) -> Result<[f64; 2]> {
     let client = connect(validators(devnet)[1].1).await?;
-    let (key, mut ordered, mut last) = (KeyFile::generate()?, Vec::new(), Vec::new());
-    for nonce in 0..ALONE as u64 {
-        let transaction = record(chain, &key, nonce, RECORD);
-        let started = Instant::now();
-        let answers = client.submit(vec![Bytes(transaction)]).await?;
-        let id: Hex = answers
-            .first()
-            .and_then(|a| a.id)
-            .context("the transaction was not accepted")?;
-        client.wait(id, Stage::Ordered, 30_000).await?;
-        ordered.push(started.elapsed().as_secs_f64() * 1e3);
-        client.wait(id, Stage::Final, 30_000).await?;
-        last.push(started.elapsed().as_secs_f64() * 1e3);
+    let mut times = Vec::new();
+    for _ in 0..ALONE {
+        times.push(time_one_record(&client, chain).await?);
     }
-    Ok([median(ordered), median(last)])
+
+    Ok([0, 1].map(|stage| 1e3 * median(times.iter().map(|time| time[stage]).collect())))
 }
 
 /// Runs the `ledger` benchmark.

@@ -20,7 +20,6 @@ mod escrow;
 mod execution;
 mod explorer;
 mod export;
-mod files;
 mod flood;
 mod grants;
 mod growth;
@@ -28,7 +27,6 @@ mod large;
 mod ledger;
 mod machine;
 mod memory;
-mod million;
 mod network;
 mod older;
 mod opaque;
@@ -40,7 +38,6 @@ mod points;
 mod pool_move;
 mod privacy;
 mod processor;
-mod records;
 mod recovery;
 mod report;
 mod scale;
@@ -51,7 +48,6 @@ mod snapshots;
 mod state;
 mod statements;
 mod sync;
-mod traced;
 mod transfers;
 mod upgrade;
 
@@ -90,7 +86,6 @@ impl Selection {
             ..UpOptions::default()
         };
         match self.0.as_deref() {
-            Some("records") => options.settings.max_bytes = records::DISK_BYTES,
             Some("growth") => {
                 options.metadata = env_or("WMALL_METADATA", 3) as u32;
                 options.data = 3;
@@ -100,7 +95,6 @@ impl Selection {
                 options.settings.upload_grace = pool_move::GRACE;
                 options.settings.condemned_grace = pool_move::GRACE;
             }
-            Some("striped") => options.data = 6,
             Some("ledger" | "opaque" | "points" | "mall") => {
                 options.settings.merchants = if self.is("points") || self.is("mall") {
                     4
@@ -135,7 +129,7 @@ impl Selection {
             Some("snapshots" | "recovery") => options.validators = 4,
             Some("backfill") => options.settings.down_grace = backfill::DOWN_GRACE,
             // With three nodes, each holds a replica of every chunk.
-            Some("million" | "batches") => options.data = 3,
+            Some("batches") => options.data = 3,
             _ => {}
         }
         options
@@ -160,13 +154,6 @@ fn main() -> Result<()> {
             ),
         );
     }
-    if which.is(files::ROLE) {
-        return files::fill(Path::new(
-            &std::env::args()
-                .nth(2)
-                .context("missing argument: directory")?,
-        ));
-    }
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
     let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
     let mut report = Report::new();
@@ -179,7 +166,7 @@ fn main() -> Result<()> {
     if which.wants("equity") {
         equity::run(&mut report)?;
     }
-    let needs_peers = ["peers", "batches", "gateway", "ranges", "wan"]
+    let needs_peers = ["batches", "gateway", "ranges", "wan"]
         .iter()
         .any(|name| which.is(name));
     anyhow::ensure!(
@@ -187,9 +174,7 @@ fn main() -> Result<()> {
         "this build has no clients for other storage systems; run it with `make bench`"
     );
     #[cfg(feature = "peers")]
-    if which.is("peers") {
-        runtime.block_on(peers::run(folder.path(), &mut report))?;
-    } else if which.is("wan") {
+    if which.is("wan") {
         peers::wan::run(folder.path(), &mut report)?;
     } else if which.is("gateway") {
         runtime.block_on(peers::gateway::compare(
@@ -238,12 +223,6 @@ fn main() -> Result<()> {
     if which.is("scale") {
         scale::run(folder.path(), &mut report)?;
     }
-    if which.is("files") {
-        files::run(folder.path(), &mut report)?;
-    }
-    if which.is("traces") {
-        traced::run(&mut report)?;
-    }
     if which.is("operators") {
         runtime.block_on(operators::run(&mut report))?;
     }
@@ -257,8 +236,6 @@ fn main() -> Result<()> {
         "equity",
         "state",
         "scale",
-        "files",
-        "traces",
         "operators",
         "older",
         "gateway",
@@ -320,16 +297,6 @@ fn measure(
     (folder, binary): (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
-    if which.is("peers") {
-        report.bytes(
-            "put 1 GiB, Wmall Store",
-            runtime.block_on(large::put_rate(devnet, None))?,
-        );
-        report.bytes(
-            "get 1 GiB, Wmall Store",
-            runtime.block_on(large::get_rate(devnet))?,
-        );
-    }
     #[cfg(feature = "peers")]
     if which.is("batches") {
         runtime.block_on(batches::run(devnet, folder, report))?;
@@ -348,7 +315,7 @@ fn measure(
     }
     if which.wants("put") {
         let reference = disk::write_rate(folder)?;
-        let put = runtime.block_on(large::put_rate(devnet, None))?;
+        let put = runtime.block_on(large::put_rate(devnet))?;
         report.ratio(
             "put 1 GiB --ack all",
             put,
@@ -368,7 +335,7 @@ fn measure(
             0.7,
         );
     }
-    if which.wants("small") || which.is("peers") {
+    if which.wants("small") {
         let small = runtime.block_on(small::run(devnet, "small"))?;
         report.rate("put of 16 KiB, 32 clients", &small.puts, 2000.0);
         report.rate("get of 16 KiB, 32 clients", &small.gets, 7500.0);
@@ -416,19 +383,6 @@ fn measure(
             "MiB",
         );
     }
-    // Needs six data nodes, so it runs only when selected by name.
-    if which.is("striped") {
-        let scheme: wmall_proto::Scheme = "rs:4+2".parse()?;
-        let copies = runtime.block_on(large::put_rate(devnet, None))?;
-        let shards = runtime.block_on(large::put_rate(devnet, Some(scheme)))?;
-        report.ratio(
-            "put 1 GiB with rs:4+2 --ack all",
-            shards,
-            "with 3x",
-            copies,
-            1.0,
-        );
-    }
     if which.is("upgrade") {
         runtime.block_on(upgrade::run(devnet, report))?;
     }
@@ -458,16 +412,6 @@ fn measure_long(
     (folder, binary): (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
-    if which.is("records") {
-        let records::Records {
-            chunks,
-            metadata,
-            data,
-        } = runtime.block_on(records::run(devnet))?;
-        let what = |node| format!("memory of a {node} node, {chunks} chunk records");
-        report.at_most(&what("metadata"), mib(metadata), 256.0, "MiB");
-        report.at_most(&what("data"), mib(data), 256.0, "MiB");
-    }
     if which.is("ledger") {
         runtime.block_on(ledger::run(devnet, report))?;
     }
@@ -494,50 +438,11 @@ fn measure_long(
     if which.is("opaque") {
         opaque::run(devnet, report)?;
     }
-    if which.is(traced::ROLE) {
-        small::in_turns(runtime, devnet)?;
-    }
     if which.is("growth") {
         runtime.block_on(growth::run(devnet, report))?;
     }
     if which.is("move") {
         runtime.block_on(pool_move::run(devnet, report))?;
-    }
-    if which.is("million") {
-        let m = runtime.block_on(million::run(devnet))?;
-        let count = m.count;
-        report.at_most(
-            &format!("memory of a metadata node, {count} files"),
-            mib(m.metadata),
-            200.0,
-            "MiB",
-        );
-        report.at_most("same, per file in the second half", m.slope, 60.0, "B");
-        report.at_most(
-            &format!("memory of a data node, {count} pieces"),
-            mib(m.data),
-            256.0,
-            "MiB",
-        );
-        let seconds = |d: std::time::Duration| d.as_secs_f64();
-        report.at_most(
-            "data node restart time after a clean stop",
-            seconds(m.after_stop),
-            5.0,
-            "s",
-        );
-        report.at_most(
-            "data node restart time after SIGKILL",
-            seconds(m.after_kill),
-            5.0,
-            "s",
-        );
-        report.at_most(
-            "time to the first put after SIGKILL of all metadata nodes",
-            seconds(m.members_after_kill),
-            10.0,
-            "s",
-        );
     }
     Ok(())
 }

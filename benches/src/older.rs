@@ -1,4 +1,4 @@
-//! `BENCH=older`: compares transfers that are alone with those of an earlier release, `WMALL_OLD_BIN`.
+//! `BENCH=older`: compares the latencies of an idle store and an idle chain with those of an earlier release, `WMALL_OLD_BIN`.
 //!
 //! Each release runs its own cluster and its own CLI. The start of a process hides the latency of a small call, so
 //! that is also measured with the current SDK against both clusters.
@@ -7,18 +7,21 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use tokio::runtime::Runtime;
-use wmall_client::{Client, ClientConfig};
+use wmall_chain_api::GenesisFiles;
+use wmall_client::{ChainClient, Client, ClientConfig};
 
+use crate::ledger::time_one_record;
 use crate::report::Report;
 use crate::{RUNS, median, small};
 
 /// Number of small transfers per release, by the CLI and by the SDK.
 const CLI_CALLS: usize = 100;
 const SDK_CALLS: usize = 2000;
+const RECORDS: usize = 60;
 
 /// A devnet of one release, stopped on drop.
 struct Release {
@@ -27,19 +30,18 @@ struct Release {
 }
 
 impl Release {
-    fn up(binary: PathBuf, directory: PathBuf) -> Result<Self> {
+    fn up(binary: PathBuf, directory: PathBuf, options: &[&str]) -> Result<Self> {
         let release = Self { binary, directory };
-        release.run(&[
-            "devnet",
-            "up",
-            "--detach",
-            "--ip",
-            &crate::machine::address().to_string(),
-            "--scheme",
-            "3x",
-            "--dir",
-            &release.directory.to_string_lossy(),
-        ])?;
+        let directory = release.directory.display().to_string();
+        release.run(
+            &[
+                &[
+                    "devnet", "up", "--detach", "--scheme", "3x", "--dir", &directory,
+                ],
+                options,
+            ]
+            .concat(),
+        )?;
         release.timed(&["bucket", "create", "b"])?;
         Ok(release)
     }
@@ -83,16 +85,63 @@ pub(crate) fn run(
 ) -> Result<()> {
     let old = std::env::var_os("WMALL_OLD_BIN")
         .context("WMALL_OLD_BIN is not set; run `make bench BENCH=older`")?;
-    let releases = [
-        Release::up(old.into(), directory.join("old"))?,
-        Release::up(binary.into(), directory.join("new"))?,
-    ];
+    let start = |name: &str, options: &[&str]| {
+        anyhow::Ok([
+            Release::up(
+                old.clone().into(),
+                directory.join(format!("old-{name}")),
+                options,
+            )?,
+            Release::up(
+                binary.into(),
+                directory.join(format!("new-{name}")),
+                options,
+            )?,
+        ])
+    };
+
+    compare_chains(runtime, &start("chain", &["--validators", "4"])?, report)?;
+    let stores = start("store", &["--ip", &crate::machine::address().to_string()])?;
+    compare_stores(runtime, &stores, directory, report)
+}
+
+fn compare_chains(runtime: &Runtime, releases: &[Release; 2], report: &mut Report) -> Result<()> {
+    let connect = |release: &Release| {
+        let config = ClientConfig::load(&release.config())?
+            .chain
+            .context("the devnet has no chain")?;
+        let chain = GenesisFiles::new(&config.genesis).load()?.id();
+        let client = runtime.block_on(ChainClient::new(&config, Duration::from_secs(60))?.any())?;
+        anyhow::Ok((client, chain))
+    };
+    let chains = [connect(&releases[0])?, connect(&releases[1])?];
+
+    compare(
+        report,
+        ["ordering", "finality"],
+        "a record",
+        RECORDS,
+        |_, release| {
+            // The other chain finishes its block meanwhile.
+            std::thread::sleep(Duration::from_millis(100));
+            let (client, chain) = &chains[release];
+            runtime.block_on(time_one_record(client, chain))
+        },
+    )
+}
+
+fn compare_stores(
+    runtime: &Runtime,
+    releases: &[Release; 2],
+    directory: &Path,
+    report: &mut Report,
+) -> Result<()> {
     let (input, output) = (
         directory.join("in").display().to_string(),
         directory.join("out").display().to_string(),
     );
     for (what, rounds, blocks) in [("16 KiB, CLI", CLI_CALLS, 1), ("1 GiB, CLI", RUNS, 1 << 16)] {
-        compare(report, what, rounds, |round, release| {
+        compare(report, ["put", "get"], what, rounds, |round, release| {
             let (name, mut file) = (
                 format!("b/{blocks}-{round}"),
                 std::fs::File::create(&input)?,
@@ -116,22 +165,29 @@ pub(crate) fn run(
         [connect(&releases[0])?, connect(&releases[1])?],
         Arc::new("b".parse()?),
     );
-    compare(report, "16 KiB, SDK", SDK_CALLS, |round, release| {
-        let (client, begun) = (
-            (clients[release].clone(), Arc::clone(&bucket)),
-            Instant::now(),
-        );
-        runtime.block_on(small::put(client.clone(), round.to_string()))?;
-        let (put, begun) = (begun.elapsed(), Instant::now());
-        runtime.block_on(small::get(client, round.to_string()))?;
-        Ok([put.as_secs_f64(), begun.elapsed().as_secs_f64()])
-    })
+    compare(
+        report,
+        ["put", "get"],
+        "16 KiB, SDK",
+        SDK_CALLS,
+        |round, release| {
+            let (client, begun) = (
+                (clients[release].clone(), Arc::clone(&bucket)),
+                Instant::now(),
+            );
+            runtime.block_on(small::put(client.clone(), round.to_string()))?;
+            let (put, begun) = (begun.elapsed(), Instant::now());
+            runtime.block_on(small::get(client, round.to_string()))?;
+            Ok([put.as_secs_f64(), begun.elapsed().as_secs_f64()])
+        },
+    )
 }
 
-/// Reports the median times of a put and a get. `measure` gets the round and the release: 0 for the earlier one.
+/// Reports the median times of two steps. `measure` gets the round and the release: 0 for the earlier one.
 /// The releases take turns, in alternating order.
 fn compare(
     report: &mut Report,
+    steps: [&str; 2],
     what: &str,
     rounds: usize,
     measure: impl Fn(usize, usize) -> Result<[f64; 2]>,
@@ -142,7 +198,7 @@ fn compare(
             times[release].push(measure(round, release)?);
         }
     }
-    for (i, verb) in ["put", "get"].into_iter().enumerate() {
+    for (i, verb) in steps.into_iter().enumerate() {
         let [old, new] = times
             .each_ref()
             .map(|times| 1e3 * median(times.iter().map(|time| time[i]).collect()));

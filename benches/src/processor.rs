@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use wmall_devnet::Devnet;
 
 /// Returns the user and system CPU seconds of a process or thread, given its directory in `/proc`.
 pub(crate) fn cpu_seconds_of(folder: &Path) -> Option<[f64; 2]> {
@@ -15,19 +14,6 @@ pub(crate) fn cpu_seconds_of(folder: &Path) -> Option<[f64; 2]> {
         .skip(11)
         .flat_map(str::parse::<f64>);
     Some([ticks.next()? / 100.0, ticks.next()? / 100.0])
-}
-
-/// Returns the total CPU seconds used so far by the nodes and this process.
-pub(crate) fn cpu_seconds_of_all(devnet: &Devnet) -> Result<f64> {
-    let all = devnet
-        .nodes()
-        .into_iter()
-        .map(|node| node.entry.pid)
-        .chain([std::process::id()]);
-    let times = all.map(|pid| cpu_seconds_of(&Path::new("/proc").join(pid.to_string())));
-    times
-        .map(|times| Ok(times.context("a node has exited")?.iter().sum::<f64>()))
-        .sum()
 }
 
 /// Returns the number of context switches on the whole machine since boot.

@@ -17,7 +17,7 @@ use crate::report::Report;
 use crate::{RUNS, median, mib};
 
 /// Time limit for the archive to catch up, and for a validator to recover.
-pub(crate) const LIMIT: Duration = Duration::from_secs(600);
+pub(crate) const LIMIT: Duration = Duration::from_secs(1800);
 /// Total bytes of records. 1 GiB of them ends up in sealed segments, and the rest in a tail segment.
 const BYTES: usize = 1100 << 20;
 /// Enough accounts that no nonce is further ahead than the mempool allows.

@@ -53,15 +53,6 @@ impl Report {
         ));
     }
 
-    /// Adds a throughput in bytes per second that has no target, for comparison with other rows.
-    pub(crate) fn bytes(&mut self, what: &str, rate: f64) {
-        self.plain(
-            what,
-            &format!("{:.2} GiB/s", rate / f64::from(1u32 << 30)),
-            "",
-        );
-    }
-
     /// Adds a rate in calls per second, with the target rate `wanted`. Pass 0 for no target.
     pub(crate) fn rate(&mut self, what: &str, calls: &Calls, wanted: f64) {
         let ms = |d: Duration| d.as_secs_f64() * 1e3;

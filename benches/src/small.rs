@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 use wmall_client::{Client, Download, PutOptions, Source};
 use wmall_devnet::Devnet;
 use wmall_proto::{BucketName, ObjectName};
 
-use crate::child::answer;
-use crate::processor::{cpu_seconds_of_all, switches};
+use crate::processor::switches;
 use crate::report::Calls;
 
 const FILES: usize = 2000;
@@ -34,29 +32,6 @@ pub(crate) struct Small {
 /// Puts all files into a new bucket, then gets them by name.
 pub(crate) async fn run(devnet: &Devnet, bucket: &str) -> Result<Small> {
     measure(&clients(devnet, bucket).await?, put, get).await
-}
-
-/// Runs the workload as a child process: warms up on the first request, puts all files on the second, and
-/// gets them on the third. Responds with calls per CPU second, counting the CPU time of all processes.
-pub(crate) fn in_turns(runtime: &Runtime, devnet: &Devnet) -> Result<()> {
-    let clients = runtime.block_on(clients(devnet, "turns"))?;
-    let mut turn = 0;
-    answer(|| {
-        let before = cpu_seconds_of_all(devnet)?;
-        turn += 1;
-        let count = match turn {
-            1 => runtime
-                .block_on(each(&clients, "warm", (WARM, FILES), put))
-                .map(|_| WARM)?,
-            2 => runtime
-                .block_on(each(&clients, "file", (FILES, FILES), put))
-                .map(|_| FILES)?,
-            _ => runtime
-                .block_on(each(&clients, "file", (FILES * GETS, FILES), get))
-                .map(|_| FILES * GETS)?,
-        };
-        Ok(vec![count as f64 / (cpu_seconds_of_all(devnet)? - before)])
-    })
 }
 
 /// Creates a bucket and connects `CLIENTS` clients.

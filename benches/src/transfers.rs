@@ -7,13 +7,21 @@ use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::assets::{Act, MAX_OUTPUTS};
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_devnet::Devnet;
-use wmall_ledger::{AccountId, AssetId};
+use wmall_ledger::{AccountId, AssetId, Body};
 
 use crate::ledger::{ACCOUNTS, chain_of, load_from, signed};
 
-pub(crate) const ASSET: AssetId = AssetId(0);
+const ASSET: AssetId = AssetId(0);
 /// Approximate size of a transfer in bytes.
 const BYTES: usize = 256;
+
+pub(crate) fn payment(outputs: Vec<(AccountId, u64)>) -> Body {
+    Act::Transfer {
+        asset: ASSET,
+        outputs,
+    }
+    .body()
+}
 
 /// Creates accounts that each have `units`.
 pub(crate) async fn funded(devnet: &Devnet, accounts: usize, units: u64) -> Result<Vec<KeyFile>> {
@@ -29,18 +37,7 @@ pub(crate) async fn funded(devnet: &Devnet, accounts: usize, units: u64) -> Resu
 
     for some in keys.chunks(MAX_OUTPUTS) {
         let outputs = some.iter().map(|key| (key.account(), units)).collect();
-        let code = client
-            .act(
-                &operator,
-                Act::Transfer {
-                    asset: ASSET,
-                    outputs,
-                }
-                .body(),
-            )
-            .await?
-            .receipt
-            .code;
+        let code = client.act(&operator, payment(outputs)).await?.receipt.code;
         ensure!(code == 0, "funding the accounts failed with code {code}");
     }
     Ok(keys)
@@ -57,16 +54,7 @@ pub(crate) async fn rate(devnet: &Devnet, count: usize, shop: Option<AccountId>)
         let payee = shop
             .filter(|_| at.is_multiple_of(10))
             .unwrap_or_else(|| keys[at % ACCOUNTS].account());
-        signed(
-            &chain,
-            key,
-            nonce,
-            Act::Transfer {
-                asset: ASSET,
-                outputs: vec![(payee, 1)],
-            }
-            .body(),
-        )
+        signed(&chain, key, nonce, payment(vec![(payee, 1)]))
     };
     Ok(load_from(devnet, &chain, (&keys, count, BYTES), transfer)
         .await?

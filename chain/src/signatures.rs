@@ -7,8 +7,9 @@ use std::sync::{Mutex, PoisonError};
 
 use ed25519_zebra::{Signature, VerificationKeyBytes, batch};
 use quick_cache::sync::Cache;
-use rand_core::OsRng;
-use wmall_ledger::{Rejected, Transaction};
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng;
+use wmall_ledger::{Rejected, Transaction, TransactionId};
 use wmall_rbft::{ChainId, Checker, PublicKey, Zip215};
 
 /// Capacity of the signature cache: enough for a window of blocks with more than the maximum number of
@@ -60,23 +61,28 @@ impl Checker for BatchChecker {
 
 impl BatchChecker {
     fn verify_all(self) -> bool {
+        // The kernel's generator would cost a system call per signature.
+        let random = ChaCha20Rng::from_seed(wmall_runtime::random::bytes());
         self.0
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
-            .verify(OsRng)
+            .verify(random)
             .is_ok()
     }
 }
+
+/// A decoded transaction with its id.
+pub(crate) type Identified = (Transaction, TransactionId);
 
 /// Decodes transactions, and runs all checks that do not need the state. Returns a result for each.
 pub(crate) fn check_each<B: AsRef<[u8]>>(
     chain: &ChainId,
     all: &[B],
-) -> Vec<Result<Transaction, Rejected>> {
+) -> Vec<Result<Identified, Rejected>> {
     let together = BatchChecker::default();
     let check = |checker: &dyn Checker| -> Vec<_> {
         all.iter()
-            .map(|bytes| Transaction::check(bytes.as_ref(), chain, checker))
+            .map(|bytes| Transaction::check_with_id(bytes.as_ref(), chain, checker))
             .collect()
     };
     let checked = check(&together);

@@ -1,64 +1,24 @@
-//! Benchmarks a three-node Garage cluster through its S3 API.
+//! Starts a Garage cluster with three replicas and fsync on a simulated network.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::{Processes, ports, s3, until, version};
-use crate::report::Report;
-use crate::small::CLIENTS;
+use super::{Processes, s3, until, version};
 
 const NODES: usize = 3;
 
-pub(super) async fn run(
-    garage: &Path,
-    folder: &Path,
-    fsync: bool,
-    report: &mut Report,
-) -> Result<()> {
-    let name = format!(
-        "Garage {}, {}, S3",
-        release(garage)?,
-        if fsync { "fsync" } else { "no fsync" }
-    );
-    let (_processes, clients) = up(garage, folder, fsync).await?;
-    s3::run(&clients, &name, report).await
-}
-
-/// Starts a cluster with a bucket, and returns its clients.
-pub(super) async fn up(
-    garage: &Path,
-    folder: &Path,
-    fsync: bool,
-) -> Result<(Processes, s3::Clients)> {
-    let (rpc, s3_ports): ([u16; NODES], [u16; NODES]) = (ports()?, ports()?);
-    let nodes = [0, 1, 2].map(|node| Node {
-        site: None,
-        rpc: format!("127.0.0.1:{}", rpc[node]),
-        s3: s3_ports[node],
-    });
-    let (processes, (id, secret)) = start(garage, folder, fsync, &nodes).await?;
-    // Spread the clients over the nodes.
-    let clients: Vec<_> = (0..CLIENTS)
-        .map(|client| s3::client(s3_ports[client % NODES], "garage", (&id, &secret)))
-        .collect::<Result<_>>()?;
-    Ok((processes, clients))
-}
-
-/// Where a node runs: at a site of a simulated network, or on loopback.
+/// Where a node runs.
 pub(super) struct Node {
-    pub(super) site: Option<usize>,
+    pub(super) site: usize,
     pub(super) rpc: String,
     pub(super) s3: u16,
 }
 
 impl Node {
     fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
-        match self.site {
-            Some(site) => wmall_tests::wan::at(site, work),
-            None => work(),
-        }
+        wmall_tests::wan::at(self.site, work)
     }
 }
 
@@ -66,14 +26,13 @@ impl Node {
 pub(super) async fn start(
     garage: &Path,
     folder: &Path,
-    fsync: bool,
     nodes: &[Node],
 ) -> Result<(Processes, (String, String))> {
     let mut processes = Processes::default();
     for (node, place) in nodes.iter().enumerate() {
         let home = folder.join(node.to_string());
         std::fs::create_dir_all(&home)?;
-        std::fs::write(home.join("garage.toml"), config(place, fsync))?;
+        std::fs::write(home.join("garage.toml"), config(place))?;
         let mut command = Command::new(garage);
         command
             .args(["-c", "garage.toml", "server"])
@@ -114,13 +73,7 @@ pub(super) async fn start(
             until(|| on(0, &format!("node connect {key}@{rpc}"))).await?;
         }
         let role = if node < NODES { "-c 20G" } else { "--gateway" };
-        until(|| {
-            on(
-                0,
-                &format!("layout assign -z site-{} {role} {key}", site.unwrap_or(0)),
-            )
-        })
-        .await?;
+        until(|| on(0, &format!("layout assign -z site-{site} {role} {key}"))).await?;
     }
     on(0, "layout apply --version 1").await?;
     let key = until(|| on(0, "key create bench")).await?;
@@ -173,15 +126,15 @@ pub(super) fn release(garage: &Path) -> Result<String> {
     Ok(packaged.unwrap_or_else(|| printed.into()))
 }
 
-fn config(Node { rpc, s3, .. }: &Node, fsync: bool) -> String {
+fn config(Node { rpc, s3, .. }: &Node) -> String {
     let secret = "17".repeat(32);
     format!(
         r#"
 metadata_dir = "meta"
 data_dir = "data"
 db_engine = "lmdb"
-metadata_fsync = {fsync}
-data_fsync = {fsync}
+metadata_fsync = true
+data_fsync = true
 replication_factor = {NODES}
 rpc_bind_addr = "{rpc}"
 rpc_public_addr = "{rpc}"

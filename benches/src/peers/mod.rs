@@ -1,7 +1,4 @@
-//! `BENCH=peers`: runs the small-file and large-file workloads against other storage systems, with three
-//! replicas. They run on this machine without TLS, once without fsync and once with it.
-//!
-//! `make bench BENCH=peers` installs them. A system that is not installed is reported as missing.
+//! Comparisons with other storage systems, which `make bench` installs.
 
 mod ceph;
 mod garage;
@@ -19,46 +16,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::net::sockopt::set_tcp_nodelay;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use crate::report::Report;
-use crate::small::Small;
-
 /// Time limit for a system to start.
 const START: Duration = Duration::from_secs(60);
-
-/// Benchmarks each system that is installed.
-pub(crate) async fn run(folder: &Path, report: &mut Report) -> Result<()> {
-    for fsync in [false, true] {
-        let with = if fsync { "fsync" } else { "no fsync" };
-        let weed = match program("weed") {
-            Some(weed) => seaweed::run(&weed, &folder.join(format!("weed-{fsync}")), fsync, report)
-                .await
-                .err(),
-            None => Some(anyhow!("missing")),
-        };
-        let garage = match program("garage") {
-            Some(garage) => garage::run(
-                &garage,
-                &folder.join(format!("garage-{fsync}")),
-                fsync,
-                report,
-            )
-            .await
-            .err(),
-            None => Some(anyhow!("missing")),
-        };
-        // Report a failure as a table row, so that the other results are not lost.
-        for (name, error) in [("SeaweedFS", weed), ("Garage", garage)] {
-            if let Some(error) = error {
-                report.plain(&format!("{name}, {with}"), &format!("{error:#}"), "");
-            }
-        }
-    }
-    Ok(())
-}
 
 /// Returns the puts and gets per second of SeaweedFS's native HTTP API with fsync, for `files` small files.
 pub(crate) async fn seaweed_native(directory: &Path, files: usize) -> Result<[f64; 2]> {
@@ -162,17 +125,4 @@ async fn until<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F)
             Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
         }
     }
-}
-
-fn add(report: &mut Report, name: &str, small: &Small) {
-    report.rate(
-        &format!("put of 16 KiB, 32 clients, {name}"),
-        &small.puts,
-        0.0,
-    );
-    report.rate(
-        &format!("get of 16 KiB, 32 clients, {name}"),
-        &small.gets,
-        0.0,
-    );
 }

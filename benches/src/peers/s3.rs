@@ -11,8 +11,7 @@ use object_store::{ObjectStoreExt, WriteMultipart};
 use tokio::io::AsyncReadExt;
 
 use crate::large::Generated;
-use crate::report::Report;
-use crate::small::{self, CLIENTS, SIZE};
+use crate::small::{self, SIZE};
 
 pub(super) const BUCKET: &str = "bench";
 pub(super) const LARGE: u64 = 1 << 30;
@@ -22,11 +21,6 @@ const PARTS: usize = 10;
 
 /// One client per concurrent caller.
 pub(super) type Clients = Vec<Arc<AmazonS3>>;
-
-/// Creates an S3 client for the benchmark bucket on a local port.
-pub(super) fn client(port: u16, region: &str, key: (&str, &str)) -> Result<Arc<AmazonS3>> {
-    client_at(([127, 0, 0, 1], port).into(), region, key)
-}
 
 pub(super) fn client_at(
     address: SocketAddr,
@@ -47,17 +41,6 @@ pub(super) fn builder(region: &str, (id, secret): (&str, &str)) -> AmazonS3Build
         .with_secret_access_key(secret)
         // As in the AWS CLI over TLS.
         .with_unsigned_payload(true)
-}
-
-/// Measures small files, then one large file.
-pub(super) async fn run(clients: &[Arc<AmazonS3>], name: &str, report: &mut Report) -> Result<()> {
-    debug_assert_eq!(clients.len(), CLIENTS);
-    // The S3 gateway may start later than the other components.
-    super::until(|| put(clients[0].clone(), "ready".into())).await?;
-    super::add(report, name, &small::measure(clients, put, get).await?);
-    report.bytes(&format!("put 1 GiB, {name}"), put_large(&clients[0]).await?);
-    report.bytes(&format!("get 1 GiB, {name}"), get_large(&clients[0]).await?);
-    Ok(())
 }
 
 /// Uploads the object `large` in parts, and returns the bytes per second.
@@ -90,15 +73,6 @@ pub(super) async fn put_in_parts(
 
     upload.finish().await?;
     Ok(())
-}
-
-/// Downloads the object `large` with an empty page cache, and returns the bytes per second.
-async fn get_large(store: &AmazonS3) -> Result<f64> {
-    crate::machine::empty_page_cache()?;
-
-    let started = Instant::now();
-    get_whole(store, "large", LARGE).await?;
-    Ok(LARGE as f64 / started.elapsed().as_secs_f64())
 }
 
 /// Downloads an object with one request.

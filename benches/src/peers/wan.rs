@@ -201,12 +201,11 @@ fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) ->
     let program = super::program("garage").context("not installed; run `make peers`")?;
     let wan = Wan::up(Quality::CITIES);
     let nodes = SITES.map(|site| Node {
-        site: Some(site),
+        site,
         rpc: format!("{}:3901", ip(site)),
         s3: 3900,
     });
-    let (_processes, key) =
-        Runtime::new()?.block_on(garage::start(&program, directory, true, &nodes))?;
+    let (_processes, key) = Runtime::new()?.block_on(garage::start(&program, directory, &nodes))?;
     // It prefers near nodes once it has measured them.
     std::thread::sleep(Duration::from_secs(20));
     let s3 = S3 {

@@ -92,6 +92,28 @@ pub fn execute_with(
     block: &Block,
     verify: VerifyProofs<'_>,
 ) -> Result<Executed, StateError> {
+    execute_with_ids(runtime, below, block, &ids_of(block), verify)
+}
+
+fn ids_of(block: &Block) -> Vec<TransactionId> {
+    block
+        .transactions
+        .iter()
+        .map(|transaction| transaction.unsigned.id())
+        .collect()
+}
+
+/// Like [`execute_with`], for a caller that knows the id of each transaction. Internal and unstable.
+#[doc(hidden)]
+pub fn execute_with_ids(
+    runtime: &dyn Runtime,
+    below: &dyn State,
+    block: &Block,
+    ids: &[TransactionId],
+    verify: VerifyProofs<'_>,
+) -> Result<Executed, StateError> {
+    debug_assert_eq!(ids, ids_of(block));
+
     let mut state = Overlay::new(below);
     // The state stores the frontier of the block history tree, so the tree can be extended from any snapshot.
     let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
@@ -112,8 +134,7 @@ pub fn execute_with(
     };
     let scheduled = execution.run_due(&mut state);
     let (mut outcomes, mut fees) = (Vec::with_capacity(block.transactions.len()), 0u64);
-    for transaction in &block.transactions {
-        let id = transaction.unsigned.id();
+    for (transaction, &id) in block.transactions.iter().zip(ids) {
         let outcome = match execution.run(&mut state, transaction, id) {
             Ok(receipt) => {
                 fees = fees.saturating_add(receipt.fee);

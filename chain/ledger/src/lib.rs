@@ -85,8 +85,8 @@ pub use dry_run::dry_run;
 pub use due::{DUE_AT_ONCE, FAILED_ACTIONS, FailedAction, Priority, ScheduledAction};
 pub use events::{HoldState, LedgerEvent};
 pub use execute::{
-    Executed, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with, simulate,
-    would_skip,
+    Executed, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with,
+    execute_with_ids, simulate, would_skip,
 };
 pub use fault::Fault;
 pub use fees::FeeRule;

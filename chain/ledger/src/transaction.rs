@@ -152,6 +152,16 @@ impl Transaction {
     /// Returns [`Rejected`] for the first check that fails: size, encoding, version, chain id, lane, list of
     /// signers, then each signature.
     pub fn check(bytes: &[u8], chain: &ChainId, checker: &dyn Checker) -> Result<Self, Rejected> {
+        Self::check_with_id(bytes, chain, checker).map(|(transaction, _)| transaction)
+    }
+
+    /// Like [`Self::check`], and also returns the id. Internal and unstable.
+    #[doc(hidden)]
+    pub fn check_with_id(
+        bytes: &[u8],
+        chain: &ChainId,
+        checker: &dyn Checker,
+    ) -> Result<(Self, TransactionId), Rejected> {
         if bytes.len() > MAX_TRANSACTION {
             return Err(Rejected::TooLong(bytes.len()));
         }
@@ -185,7 +195,7 @@ impl Transaction {
         let good = |signed: &Signed| checker.check(&signed.key, &id.0, &signed.signature);
         match this.signatures.iter().position(|signed| !good(signed)) {
             Some(bad) => Err(Rejected::Signature(bad)),
-            None => Ok(this),
+            None => Ok((this, id)),
         }
     }
 

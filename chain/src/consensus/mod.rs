@@ -358,7 +358,8 @@ impl Engine {
         let Self { parts, pending, .. } = self;
         // An unreadable state stops the executor. Until then, assume that no nonce is used.
         let next = |lane: &Lane| parts.ledger.next_nonce(lane).unwrap_or(0);
-        pending.insert(digest, &held.transactions, now, next)
+        let transactions = held.transactions.iter().map(|(transaction, _)| transaction);
+        pending.insert(digest, transactions, now, next)
     }
 
     fn until_tick(&self) -> Duration {

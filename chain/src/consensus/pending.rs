@@ -31,15 +31,15 @@ const MAX_CACHED_NONCES: usize = 100_000;
 impl Pending {
     /// Adds a batch. `next` reads a lane's next nonce from the state. Returns true if none of the batch's
     /// transactions can execute any more.
-    pub(crate) fn insert(
+    pub(crate) fn insert<'a>(
         &mut self,
         digest: Digest,
-        transactions: &[Transaction],
+        transactions: impl IntoIterator<Item = &'a Transaction>,
         now: Time,
         next: impl Fn(&Lane) -> u64,
     ) -> bool {
         let mut open = BTreeMap::new();
-        for (number, transaction) in transactions.iter().enumerate() {
+        for (number, transaction) in transactions.into_iter().enumerate() {
             let unsigned = &transaction.unsigned;
             let (lane, nonce, end) = (
                 (unsigned.sender, unsigned.lane),

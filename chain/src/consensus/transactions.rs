@@ -126,7 +126,8 @@ impl Engine {
             .filter_map(|digest| batches.get(&digest));
         let stored = open
             .filter(|held| held.batch.origin == own)
-            .flat_map(|held| held.transactions.clone());
+            .flat_map(|held| held.transactions.clone())
+            .map(|(transaction, _)| transaction);
         // Include the batches that are still being written.
         let submitted = std::mem::take(&mut self.submitted).into_values().flatten();
         for transaction in stored.chain(submitted) {

@@ -10,15 +10,16 @@ use std::sync::Arc;
 use wmall_archive::{StoredBatch, StoredBlock};
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{
-    Block, Executed, Outcome, Reader, Receipt, State, Transaction, execute_with,
-    has_extra_checkpoint, read_batch,
+    Block, Executed, Outcome, Reader, Receipt, State, execute_with_ids, has_extra_checkpoint,
 };
 use wmall_rbft::{Digest, Proposal, PublicKey, Sequence, SetChange, Time};
 
 use super::recent::RecentBlocks;
 use crate::error::RunError;
 use crate::mempool::{Mempool, SkippedTransaction};
+use crate::signatures::Identified;
 use crate::storage::block_log::Appending;
+use crate::storage::decoded_batches::decode_batch;
 use crate::storage::ledger::{Lane, Ledger};
 
 /// The result of executing a block, as reported to the engine.
@@ -44,9 +45,11 @@ pub(crate) struct ExecutedBlock {
 
 /// Number of checkpoints whose changes may accumulate in memory while blocks are replayed.
 const MAX_UNFLUSHED_CHECKPOINTS: usize = 64;
+/// The same limit in bytes. In a large state, every changed key has a page of its own.
+const MAX_UNFLUSHED_BYTES: usize = 64 << 20;
 
 /// A decoded batch: the key of the validator that created it, and its transactions.
-pub(crate) type Opened = (PublicKey, Vec<Transaction>);
+pub(crate) type Opened = (PublicKey, Vec<Identified>);
 
 /// A block that is executed and is being written to the block log.
 pub(crate) struct AddedBlock {
@@ -74,7 +77,9 @@ impl Extender {
     /// Whether the state must be written to the database after the last replayed block is durable, to bound
     /// memory.
     pub(crate) fn must_flush_state(&self) -> bool {
-        self.ledger.state().unflushed_checkpoints() >= MAX_UNFLUSHED_CHECKPOINTS
+        let state = self.ledger.state();
+        state.unflushed_checkpoints() >= MAX_UNFLUSHED_CHECKPOINTS
+            || state.bytes_to_settle() >= MAX_UNFLUSHED_BYTES
     }
 
     /// Whether the next block has a checkpoint.
@@ -112,7 +117,7 @@ impl Extender {
     pub(crate) fn replay_block(&self, block: StoredBlock) -> Result<AddedBlock, RunError> {
         let proposal = block.proposal();
         let open = |batch: &StoredBatch| {
-            Ok::<Opened, wmall_ledger::Malformed>((batch.origin, read_batch(&batch.payload)?))
+            Ok::<Opened, wmall_ledger::Malformed>((batch.origin, decode_batch(&batch.payload)?))
         };
         let opened = block
             .batches
@@ -140,7 +145,7 @@ impl Extender {
         batches: Vec<StoredBatch>,
         wanted: Option<Digest>,
     ) -> Result<AddedBlock, RunError> {
-        let (origins, transactions): (Vec<PublicKey>, Vec<Transaction>) = opened
+        let (origins, (transactions, ids)): (Vec<PublicKey>, (Vec<_>, Vec<_>)) = opened
             .into_iter()
             .flat_map(|(origin, transactions)| transactions.into_iter().map(move |t| (origin, t)))
             .unzip();
@@ -165,8 +170,13 @@ impl Extender {
                 transactions,
             };
             let below: &dyn State = &*state;
-            let executed =
-                execute_with(&Modules, below, &block, &crate::proofs::verify_in_parallel)?;
+            let executed = execute_with_ids(
+                &Modules,
+                below,
+                &block,
+                &ids,
+                &crate::proofs::verify_in_parallel,
+            )?;
             (block, executed)
         };
         let has_checkpoint = self.has_checkpoint(&block)?;

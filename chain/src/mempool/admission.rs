@@ -12,7 +12,7 @@ use super::pool::{Refused, Source};
 use super::reservations::claims;
 use super::tracker::Dropped;
 use crate::index::ReceiptPosition;
-use crate::signatures::check_each;
+use crate::signatures::{Identified, check_each};
 use crate::storage::view::NextRules;
 
 /// Free disk space in bytes below which transactions are rejected. It covers the next segment of each log, so
@@ -92,15 +92,14 @@ impl Mempool {
 
     fn take(
         &self,
-        checked: Result<Transaction, Rejected>,
+        checked: Result<Identified, Rejected>,
         source: &Source,
         fees: &FeeRule,
     ) -> Submitted {
-        let transaction = match checked {
-            Ok(transaction) => transaction,
+        let (transaction, id) = match checked {
+            Ok(identified) => identified,
             Err(why) => return refused(None, RefusalCode::Invalid, why),
         };
-        let id = transaction.unsigned.id();
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
         // A known transaction is a retry by a client that missed the response.
         match self.find(&id) {

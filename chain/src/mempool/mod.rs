@@ -20,6 +20,7 @@ use wmall_rbft::Time;
 
 use crate::clock::Clock;
 use crate::index::Index;
+use crate::signatures::Identified;
 use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::ledger::Ledger;
@@ -147,11 +148,11 @@ impl Mempool {
     }
 
     /// Records that a batch with these admitted transactions is durable.
-    pub(crate) fn record_stored(&self, transactions: &[Transaction]) {
+    pub(crate) fn record_stored(&self, transactions: &[Identified]) {
         let mut tracker = self.tracker();
         transactions
             .iter()
-            .for_each(|transaction| tracker.record_stored(&transaction.unsigned));
+            .for_each(|(transaction, id)| tracker.record_stored(&transaction.unsigned, *id));
         drop(tracker);
         self.stored.notify_waiters();
     }

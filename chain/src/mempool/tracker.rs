@@ -78,8 +78,7 @@ pub(crate) struct Tracker {
 
 impl Tracker {
     /// Records that a transaction is in one of this validator's batches on disk.
-    pub(crate) fn record_stored(&mut self, transaction: &Unsigned) {
-        let id = transaction.id();
+    pub(crate) fn record_stored(&mut self, transaction: &Unsigned, id: TransactionId) {
         if !self.own.contains_key(&id) && !self.is_used(&id) {
             self.enter(id, transaction, Vec::new());
         }

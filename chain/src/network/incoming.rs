@@ -255,10 +255,12 @@ fn check(
         // before.
         if !handles.batches.has(&digest) {
             let transactions = split_batch(&batch.payload).map_err(|e| e.to_string())?;
-            let mut checked = check_each(&handles.ledger.chain, &transactions).into_iter();
-            checked
-                .try_for_each(|found| found.map(|_| ()))
+            let checked = Result::from_iter(check_each(&handles.ledger.chain, &transactions))
                 .map_err(|e| e.to_string())?;
+            handles
+                .batches
+                .decoded
+                .insert(digest, batch.payload.len(), checked);
         }
     }
     Ok(PeerEvent::Message(Box::new(verified)))

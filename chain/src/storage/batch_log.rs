@@ -14,12 +14,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::Bytes;
 use wmall_journal::{AppendError, Disk, Journal, Position, Record};
-use wmall_ledger::{Malformed, Transaction, TransactionId, Unsigned, decode, encode, read_batch};
+use wmall_ledger::{Malformed, TransactionId, Unsigned, decode, encode};
 use wmall_proto::exact::lower;
 use wmall_rbft::{Batch, ChainId, Digest, Message};
 
 use super::block_log::{log_error, options};
+use super::decoded_batches::{DecodedBatches, decode_batch};
 use crate::error::RunError;
+use crate::signatures::Identified;
 
 /// Journal record kind of a batch. The record's metadata is the batch digest.
 const BATCH: u8 = 1;
@@ -33,13 +35,13 @@ const MEMORY_BYTES: usize = 32 << 20;
 #[derive(Debug, Clone)]
 pub(crate) struct HeldBatch {
     pub(crate) batch: Batch,
-    pub(crate) transactions: Vec<Transaction>,
+    pub(crate) transactions: Vec<Identified>,
 }
 
 impl HeldBatch {
-    /// Decodes a batch whose transactions were already verified on receipt.
-    pub(crate) fn new(batch: Batch) -> Result<Self, Malformed> {
-        let transactions = read_batch(&batch.payload)?;
+    /// Decodes a verified batch, unless its transactions are `decoded` already.
+    fn new(batch: Batch, decoded: Option<Vec<Identified>>) -> Result<Self, Malformed> {
+        let transactions = decoded.map_or_else(|| decode_batch(&batch.payload), Ok)?;
         Ok(Self {
             batch,
             transactions,
@@ -112,6 +114,7 @@ struct Table {
 
 /// Durable storage for batches, with a cache of the open ones.
 pub(crate) struct BatchLog {
+    pub(crate) decoded: DecodedBatches,
     journal: Journal,
     table: Arc<Mutex<Table>>,
 }
@@ -184,6 +187,7 @@ impl BatchLog {
         });
         let journal = journal.map_err(|e| log_error("batches", e))?;
         Ok(Self {
+            decoded: DecodedBatches::default(),
             journal,
             table: Arc::new(Mutex::new(table)),
         })
@@ -213,9 +217,12 @@ impl BatchLog {
         };
         let newest = self.newest();
         *lock(&table).storing.entry(newest).or_default() += 1;
+
+        let decoded = self.decoded.remove(&digest);
         self.journal.append(vec![record], move |written| {
             // Decode on the journal's thread, to keep the work off the consensus task.
-            let held = written.map(|positions| (positions.first().copied(), HeldBatch::new(batch)));
+            let held = written
+                .map(|positions| (positions.first().copied(), HeldBatch::new(batch, decoded)));
             let outcome = held.map(|(position, held)| match held {
                 Ok(held) => {
                     let position = position.unwrap_or(Position {
@@ -255,7 +262,11 @@ impl BatchLog {
     pub(crate) fn get(&self, digest: &Digest) -> Option<Arc<HeldBatch>> {
         let Stored { place, content, .. } = self.stored(digest)?;
         // The transactions were verified on receipt.
-        content.or_else(|| HeldBatch::new(self.read(digest, place)?).ok().map(Arc::new))
+        content.or_else(|| {
+            HeldBatch::new(self.read(digest, place)?, None)
+                .ok()
+                .map(Arc::new)
+        })
     }
 
     /// Returns a stored batch, encoded as a message for a peer. May read from disk.
@@ -347,11 +358,8 @@ impl BatchLog {
         self.open_digests().into_iter().find_map(|digest| {
             let prefixes = self.stored(&digest)?.id_prefixes.or_else(|| {
                 let held = self.get(&digest)?;
-                let prefixes: Arc<[u64]> = held
-                    .transactions
-                    .iter()
-                    .map(|t| prefix(&t.unsigned.id()))
-                    .collect();
+                let prefixes: Arc<[u64]> =
+                    held.transactions.iter().map(|(_, id)| prefix(id)).collect();
                 let mut table = lock(&self.table);
                 table
                     .stored
@@ -365,9 +373,8 @@ impl BatchLog {
                 .then(|| self.get(&digest))??;
             held.transactions
                 .iter()
-                .map(|t| &t.unsigned)
-                .find(|unsigned| unsigned.id() == *id)
-                .cloned()
+                .find(|(_, found)| found == id)
+                .map(|(transaction, _)| transaction.unsigned.clone())
         })
     }
 
@@ -444,7 +451,10 @@ mod tests {
             (all.map(is_in_memory), log.open_digests().len()),
             ([true, true, true, true, false], 5)
         );
-        assert_eq!(log.get(&all[4]).unwrap().transactions[0].unsigned.nonce, 4);
+        assert_eq!(
+            log.get(&all[4]).unwrap().transactions[0].0.unsigned.nonce,
+            4
+        );
         let (first, second) = (
             log.message(&all[4]).unwrap(),
             log.message_in_memory(&all[4]).unwrap(),
@@ -484,7 +494,8 @@ mod tests {
         assert!(log.open_digests().is_empty());
         let is_whole = |log: &BatchLog| {
             let held = log.get(&digest).unwrap();
-            held.batch == batch && held.transactions == [transaction.clone()]
+            held.batch == batch
+                && held.transactions == [(transaction.clone(), transaction.unsigned.id())]
         };
         assert!(
             is_whole(&log) && log.open_digests().is_empty(),

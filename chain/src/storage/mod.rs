@@ -3,6 +3,7 @@
 
 pub(crate) mod batch_log;
 pub(crate) mod block_log;
+pub(crate) mod decoded_batches;
 pub(crate) mod file_id;
 pub(crate) mod key_records;
 pub(crate) mod ledger;

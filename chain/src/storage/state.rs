@@ -40,6 +40,7 @@ struct Layer {
     head: Head,
     checkpoint: Checkpoint,
     pages: Arc<PageSet>,
+    page_bytes: usize,
 }
 
 /// The state after the last executed block.
@@ -416,6 +417,7 @@ impl LedgerState {
         self.layers.push_back(Layer {
             head: self.head.clone(),
             checkpoint,
+            page_bytes: updated.pages.values().flatten().map(Vec::len).sum(),
             pages: Arc::new(updated.pages),
         });
         Ok(digest)
@@ -489,6 +491,16 @@ impl LedgerState {
     /// Returns the number of checkpoints whose changes are only in memory.
     pub(crate) fn unflushed_checkpoints(&self) -> usize {
         self.layers.len()
+    }
+
+    /// Returns the size of the pages that [`Self::settle`] would write.
+    pub(crate) fn bytes_to_settle(&self) -> usize {
+        self.layers
+            .iter()
+            .rev()
+            .skip(1)
+            .map(|layer| layer.page_bytes)
+            .sum()
     }
 
     /// Reads up to `max` holdings of an account, starting after the asset `after`. Uses the stable

@@ -13,6 +13,7 @@ use wmall_rbft::{
 
 use super::*;
 use crate::node::start::Opened;
+use crate::storage::decoded_batches::decode_batch;
 
 /// Digest of the checkpoint at block 200. It covers the hash of every block.
 const LAST_CHECKPOINT: &str = "8e1e9e399a043be0c4186c14cd7d44df340322c03b8714e953b4b451c508b561";
@@ -70,7 +71,7 @@ impl Golden {
     /// that fills a gap.
     fn execute(&self, opened: &Opened, sequence: Sequence) -> Result<Digest, RunError> {
         let (first, second) = self.blocks[sequence.0 as usize - 1].split_at(2);
-        let batches = vec![([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
+        let batches = [([1; 32], first.to_vec()), ([2; 32], second.to_vec())];
         let store = |(origin, part): &(_, Vec<_>)| StoredBatch {
             origin: *origin,
             payload: join_batch(part),
@@ -89,6 +90,8 @@ impl Golden {
                 .map(|batch| Batch::digest_of(&batch.origin, &batch.payload))
                 .collect(),
         };
+        let decode = |batch: &StoredBatch| (batch.origin, decode_batch(&batch.payload).unwrap());
+        let batches = stored.iter().map(decode).collect();
         let added = opened
             .parts
             .extender()
@@ -219,4 +222,24 @@ fn the_state_is_the_same_wherever_the_power_fails_around_a_checkpoint() {
 #[ignore = "soak: takes minutes"]
 fn soak_state_survives_every_power_cut_into_the_second_epoch() {
     cut_power_in(0..=81);
+}
+
+#[test]
+fn replay_flushes_a_few_large_checkpoints() {
+    let golden = Golden::new();
+    let opened = golden.open(&SimDisk::new()).unwrap();
+    golden.execute(&opened, Sequence(1)).unwrap();
+    let ledger = &opened.parts.ledger;
+    let header = ledger.blocks.read(Sequence(1)).unwrap().unwrap().header;
+
+    let must_flush = [64 << 20, 1].map(|bytes| {
+        let writes = [([9; 32], Some(vec![0; bytes]))].into();
+        ledger.state_mut().add(&header, writes, true).unwrap();
+        opened.parts.extender().must_flush_state()
+    });
+    assert_eq!(
+        must_flush,
+        [false, true],
+        "the newest layer stays in memory"
+    );
 }
