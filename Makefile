@@ -22,9 +22,8 @@ GARAGE  := 2.2.0
 MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
 PEERS   := $(if $(filter batches gateway wan,$(BENCH)),peers)
-# The store's benchmarks run on a network with an MTU of 1500.
-STORE_BENCHES := put get small flood memory grants backfill batches sync older move upgrade gateway ranges growth
-ISOLATED := $(if $(filter-out $(STORE_BENCHES),$(BENCH)),,./benches/isolated.sh)
+# Benchmarks run on a network with an MTU of 1500, except those that need no network or bring their own.
+ISOLATED := $(if $(filter planner consensus equity state scale explorer operators wan,$(BENCH)),,./benches/isolated.sh)
 # Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
 TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
 # Directory of input files for `make test-real`.

@@ -106,6 +106,7 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
 /// Returns the throughput of a new chain with the default segment and snapshot intervals, or with no archive.
 async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Result<f64> {
     let mut options = UpOptions {
+        ip: crate::machine::address(),
         validators: 4,
         detach: false,
         ..UpOptions::default()

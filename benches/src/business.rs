@@ -36,6 +36,7 @@ pub(crate) struct Net {
 impl Net {
     pub(crate) async fn up(directory: &Path, binary: &Path, protocol: u16) -> Result<Self> {
         let mut options = UpOptions {
+            ip: crate::machine::address(),
             validators: 4,
             metadata: 1,
             data: 3,

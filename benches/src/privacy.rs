@@ -128,6 +128,7 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
 /// Returns the rate at which the main chain or a channel, alone on the machine, orders and archives records.
 async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64> {
     let mut options = UpOptions {
+        ip: crate::machine::address(),
         validators: 4,
         detach: false,
         ..UpOptions::default()

@@ -12,6 +12,7 @@ use wmall_devnet::{Devnet, NodeKind, UpOptions};
 use wmall_proto::Scheme;
 use wmall_proto::pool::BucketRules;
 
+use super::chart::{self, Bar};
 use super::https::{Https, KEY};
 use super::{Processes, ceph, minio, s3, until};
 use crate::processor::cpu_seconds_of;
@@ -65,14 +66,26 @@ impl Work {
         }
     }
 
-    fn describe(self, cost: Cost) -> String {
-        let (bytes, rate) = match self {
+    fn bytes_and_rate(self, cost: Cost) -> (u64, String) {
+        match self {
             Self::SmallPut | Self::SmallGet => (
                 (FILES * small::SIZE) as u64,
                 format!("{:.0}/s", FILES as f64 / cost.seconds),
             ),
             _ => (LARGE, format!("{:.0} MiB/s", mib(LARGE) / cost.seconds)),
-        };
+        }
+    }
+
+    fn bar(self, store: &str, cost: Cost) -> Bar {
+        let (_, rate) = self.bytes_and_rate(cost);
+        Bar {
+            label: format!("{store}: {rate}"),
+            rate: 1.0 / cost.seconds,
+        }
+    }
+
+    fn describe(self, cost: Cost) -> String {
+        let (bytes, rate) = self.bytes_and_rate(cost);
         format!(
             "{rate}, {:.1} CPU s, {:.1} bytes written per byte",
             cost.cpu_seconds,
@@ -260,6 +273,7 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
         ),
         ("3x", "Ceph", [Some(1.5), Some(1.5), None, None, None]),
     ];
+    let mut rows = Vec::new();
     for (scheme, peer, targets) in pairs {
         let Some(own) = all.get(scheme) else { continue };
         for (work, target) in Work::ALL.into_iter().zip(targets) {
@@ -267,6 +281,14 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
                 continue;
             };
             let ours = own.median(work);
+            rows.push((
+                work.name(),
+                [
+                    work.bar(&format!("Wmall {scheme}"), ours),
+                    work.bar(peer, theirs),
+                ],
+            ));
+
             let what = format!("{scheme}: {}", work.name());
             let reference = format!("{peer}: {}", work.describe(theirs));
             match target {
@@ -296,5 +318,7 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
             "MiB",
         );
     }
+
+    std::fs::write(binary.with_file_name("peers.svg"), chart::draw(&rows)?)?;
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Comparisons with other storage systems, which `make bench` installs.
 
 mod ceph;
+mod chart;
 mod garage;
 pub(crate) mod gateway;
 mod https;

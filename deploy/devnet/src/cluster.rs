@@ -136,7 +136,7 @@ impl Devnet {
         options: &UpOptions,
         is_production: bool,
     ) -> Result<Self, DevnetError> {
-        let plans = plan(options)?;
+        let plans = plan(options, is_production)?;
         fs::create_dir_all(folder).map_err(at(folder))?;
         let lock = StateLock::take(folder)?;
         if lock.exists() {
@@ -575,7 +575,7 @@ pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetEr
 }
 
 /// Validates `options`, and assigns names, zones and free ports to the nodes.
-pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
+pub(crate) fn plan(options: &UpOptions, is_production: bool) -> Result<Vec<NodePlan>, DevnetError> {
     if !matches!(options.metadata, 1 | 3 | 5) {
         let why = format!(
             "a devnet needs 1, 3 or 5 metadata nodes, not {}",
@@ -683,10 +683,17 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     }
     for chain in Chain::all(&options.settings) {
         for i in 1..=options.validators {
-            let (address, ops, kind) = (port()?, port()?, NodeKind::Validator { rpc: port()? });
+            let address = port()?;
+            let ops = port()?;
+            let mut rpc = port()?;
+            // Without tokens, a validator serves RPC only on a loopback address.
+            if !is_production && !rpc.ip().is_loopback() {
+                rpc.set_ip(Ipv4Addr::LOCALHOST.into());
+            }
+
             plans.push(NodePlan {
                 name: name(&chain.role(), i)?,
-                kind,
+                kind: NodeKind::Validator { rpc },
                 address: address.into(),
                 ops: Some(ops),
             });

@@ -27,7 +27,7 @@ pub struct InProcess {
 impl InProcess {
     /// Creates a cluster in `folder`, starts it, and waits until its data nodes are up and its pools exist.
     pub async fn up(folder: &Path, options: &UpOptions) -> Result<Self, DevnetError> {
-        let plans = plan(options)?;
+        let plans = plan(options, false)?;
         let layout = write_cluster(folder, &plans, &options.settings)?;
         let shutdown = Shutdown::new();
         let mut nodes = JoinSet::new();

@@ -93,7 +93,7 @@ pub(crate) enum DevnetCommand {
         /// Number of placement groups in each pool, a power of two.
         #[arg(long, value_parser = parse_groups, default_value = "1024", value_name = "N")]
         pgs: u8,
-        /// Local IP address that all nodes listen on.
+        /// Local IP address that all nodes listen on. Without --production, the validators' RPC stays on loopback.
         #[arg(
             long,
             default_value = "127.0.0.1",

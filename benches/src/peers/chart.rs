@@ -1,0 +1,45 @@
+//! Draws the comparison with other stores as SVG.
+
+use std::fmt::Write;
+
+/// Pixels: the height of a row, the start of the bars, and the length of a pair's longer bar.
+const ROW: usize = 46;
+const LEFT: f64 = 250.0;
+const LONGEST: f64 = 300.0;
+
+pub(super) struct Bar {
+    pub(super) label: String,
+    pub(super) rate: f64,
+}
+
+/// Draws two bars per workload: our store's, and the peer's. Each pair has its own scale.
+pub(super) fn draw(rows: &[(&str, [Bar; 2])]) -> Result<String, std::fmt::Error> {
+    let height = ROW * rows.len() + 10;
+    let mut svg = format!(
+        "<svg xmlns='http://www.w3.org/2000/svg' width='780' height='{height}' font-family='sans-serif' font-size='13'>\n\
+         <rect width='100%' height='100%' fill='#fff'/>\n"
+    );
+
+    for (row, (workload, bars)) in rows.iter().enumerate() {
+        let top = 10 + ROW * row;
+        writeln!(svg, "<text x='10' y='{}'>{workload}</text>", top + 22)?;
+
+        let fastest = bars[0].rate.max(bars[1].rate);
+        for (Bar { label, rate }, (y, colour)) in
+            bars.iter().zip([(top, "#1f6feb"), (top + 18, "#afb8c1")])
+        {
+            let width = (LONGEST * rate / fastest).round();
+            writeln!(
+                svg,
+                "<rect x='{LEFT}' y='{y}' width='{width}' height='16' fill='{colour}'/>"
+            )?;
+            writeln!(
+                svg,
+                "<text x='{}' y='{}'>{label}</text>",
+                LEFT + width + 6.0,
+                y + 13
+            )?;
+        }
+    }
+    Ok(svg + "</svg>\n")
+}
