@@ -37,20 +37,17 @@ fn shards_go_directly_and_survive_a_dead_node() {
         (1..=4).all(|n| tcp(n) > 0)
     });
 
-    // The shards are twice as large as the chunk that a primary would get.
-    let received = || -> u64 {
-        let of = |n| {
-            cluster.metric(
-                &format!("data-{n}"),
-                "wmall_client_bytes_total{direction=\"written\"}",
-            )
-        };
-        (1..=4).map(of).sum()
-    };
+    // Two nodes each receive half of a chunk's content. A primary would receive all of it.
+    let written = "wmall_client_bytes_total{direction=\"written\"}";
+    let received = || [1, 2, 3, 4].map(|n| cluster.metric(&format!("data-{n}"), written));
     wait_until("the gateway sends shards", LONG, || {
         let before = received();
-        put(1);
-        received() - before >= 10 * MIB as u64
+        s3.put("/blocks/chunk", &bytes(3, 4 * MIB));
+        let added = received()
+            .into_iter()
+            .zip(before)
+            .map(|(now, before)| now - before);
+        added.filter(|added| added / MIB as u64 == 2).count() == 2
     });
 
     cluster.devnet("kill", "data-1", &[]);
