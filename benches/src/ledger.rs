@@ -35,6 +35,7 @@ const AT_ONCE: usize = 100;
 const CALLS: usize = 8;
 /// Number of sequential transactions used to measure latency on an idle chain.
 const ALONE: usize = 20;
+const LOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// Categories of CPU time: four within the validators, and the client.
 const PARTS: [&str; 5] = [
     "signatures, RPC and consensus",
@@ -276,7 +277,14 @@ async fn probe_latency(
                 Some(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             }
         };
-        client.wait(id, Stage::Ordered, 60_000).await?;
+        // One call waits for at most a minute, and the backlog of a load can be longer.
+        while let Err(error) = client.wait(id, Stage::Ordered, 60_000).await {
+            ensure!(
+                client.is_connected() && started.elapsed() < LOAD_TIMEOUT,
+                error
+            );
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
         probes.ordered.fetch_add(1, Ordering::Relaxed);
         all.push(started.elapsed().as_secs_f64() * 1e3);
     }
@@ -407,7 +415,7 @@ async fn load_by(
     let (mut executed, mut next) = (0, first);
     while executed < sent + probes.ordered.load(Ordering::Relaxed) {
         ensure!(
-            started.elapsed() < Duration::from_secs(600),
+            started.elapsed() < LOAD_TIMEOUT,
             "only {executed} of {sent} transactions were executed after ten minutes"
         );
         writers.try_join_next().transpose()?.transpose()?;
