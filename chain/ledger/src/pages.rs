@@ -38,8 +38,6 @@ const PARALLEL_THRESHOLD: usize = 1024;
 const THREADS: usize = 4;
 /// Bits per nibble.
 const NIBBLE_BITS: usize = 4;
-/// Nibbles of a key that identify its account or table.
-const OWNER_DEPTH: u8 = 32;
 
 /// Identifies a page by the key prefix that it covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
@@ -60,14 +58,6 @@ impl PageId {
     /// passes through them.
     pub fn depth(&self) -> u8 {
         self.depth
-    }
-
-    /// Returns the page that covers exactly the account or table of `key`.
-    fn of_owner(key: &Key) -> Self {
-        Self {
-            prefix: crate::keys::join(key, &[]),
-            depth: OWNER_DEPTH,
-        }
     }
 
     /// Returns the nibble of `key` that follows this page's prefix.

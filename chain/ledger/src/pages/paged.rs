@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 use nomt_core::trie::Node;
 
 use super::page::Page;
-use super::{NIBBLE_BITS, OWNER_DEPTH, PageId, Pages, damaged, join, owned, present};
+use super::{NIBBLE_BITS, PageId, Pages, damaged, join, owned, present};
 use crate::account::Holding;
 use crate::codec::decode;
 use crate::ids::{AccountId, AssetId};
@@ -19,37 +19,21 @@ pub struct PagedState<'a>(pub &'a dyn Pages);
 
 impl State for PagedState<'_> {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
-        let mut id = PageId::ROOT;
-        let mut page = self.page(&id, 0)?;
-        let mut parent_leaves = 0;
-        let mut owner = Some(PageId::of_owner(key));
-
+        let (mut id, mut count) = (PageId::ROOT, 0);
         loop {
-            let half = id.half(key);
-            let leaves = match Page::read(&page).map_err(damaged)? {
-                Page::Inner(below) => below.get(usize::from(half)).map_or(0, |child| child.leaves),
-                Page::Leaves(leaves, _) => {
-                    let found = leaves.iter().find(|leaf| leaf.0 == key);
-                    return Ok(found.map(|(_, value)| value.to_vec()));
+            match Page::read(&self.page(&id, count)?).map_err(damaged)? {
+                Page::Inner(below) => {
+                    let half = id.half(key);
+                    count = below.get(usize::from(half)).map_or(0, |below| below.leaves);
+                    id = id.child(half);
                 }
-            };
-            if leaves == 0 {
-                return Ok(None);
+                Page::Leaves(leaves, _) => {
+                    return Ok(leaves
+                        .iter()
+                        .find(|leaf| leaf.0 == key)
+                        .map(|(_, value)| value.to_vec()));
+                }
             }
-
-            // A large table lies below a long chain of pages with one child each. Try once to skip that chain.
-            if leaves == parent_leaves
-                && id.depth < OWNER_DEPTH
-                && let Some(owner) = owner.take()
-                && let Some(found) = self.0.page(&owner)?
-            {
-                id = owner;
-                page = found;
-            } else {
-                id = id.child(half);
-                page = self.page(&id, leaves)?;
-            }
-            parent_leaves = leaves;
         }
     }
 
