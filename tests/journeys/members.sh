@@ -21,6 +21,11 @@ client() {
   on shop.example
   fill shop shop
 }
+# Waits until the node has read the genesis, which step 7 overwrites.
+start_node() {
+  step '6. Start the validators'
+  eventually grep -q 'validator up' node.log
+}
 join_store() {
   member "$1"
   on store.example
@@ -66,7 +71,7 @@ on store.example
 step '5. Give the validators access to the store' 1,2
 for n in 1 2 3 4; do
   join_store $n
-  step '6. Start the validators'
+  start_node
 done
 for n in 1 2 3 4; do
   member $n
@@ -93,7 +98,7 @@ for n in 1 2 3 4; do
   step 'Add a follower'
 done
 member 5
-step '6. Start the validators'
+start_node
 fill 'v4.example:8600"' "$net.3.5:8600\""
 step '7. Configure the clients'
 eventually reports '"state":"watching"' chain status
