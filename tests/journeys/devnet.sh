@@ -22,7 +22,7 @@ cmp block-1.blk back.blk
   fill '=shops/' "=$top/shops/"
   fill ' shops/' " $top/shops/"
   typed 'points: Try it' 1,3
-  fill ACCOUNT "$(field account chain key show alice.key)"
+  fill_account alice.key
   typed 'points: Try it' 4,8
   typed 'till: Import an export'
   eventually reports '"balance":"20"' points balance --member 1001
@@ -39,7 +39,7 @@ echo 1 >era/index.txt
 typed 'client: Directories'
 diff -r era restored
 typed 'client: Accounts and transfers' 1,2
-fill ACCOUNT "$(field account chain key show alice.key)"
+fill_account alice.key
 typed 'client: Accounts and transfers' '3,$'
 typed 'client: Records and proofs'
 

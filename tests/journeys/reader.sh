@@ -14,7 +14,7 @@ finish() {
   local code=$?
   [ $code = 0 ] || find "$top" -name node.log -exec tail -v -n 8 {} +
   kill -KILL "${running[@]}" 2>/dev/null || true
-  for devnet in net s3net shops; do "$WMALL_BIN" devnet down --dir "$top/$devnet" >/dev/null 2>&1 || true; done
+  for devnet in net other s3net shops; do "$WMALL_BIN" devnet down --dir "$top/$devnet" >/dev/null 2>&1 || true; done
   exit $code
 }
 trap finish EXIT
@@ -22,6 +22,9 @@ trap 'exit 1' TERM
 
 # fill PLACEHOLDER VALUE: substitutes the value in all commands that are typed from now on.
 fill() { filled[$1]=$2; }
+
+# fill_account KEY_FILE: substitutes that key's address for ACCOUNT.
+fill_account() { fill ACCOUNT "$(field account chain key show "$1")"; }
 
 # typed 'DOCUMENT: HEADING' [RANGE]: runs the commands below a heading, or those in a `sed` range such as 2,4.
 typed() {
@@ -76,12 +79,22 @@ field() { json "${@:2}" | grep -oE "\"$1\":\[?\"?[^]\",}]+" | sed -nE '1s/^[^:]*
 # The last line that a typed `wmall` command printed: a token or a CID.
 last_line() { tail -n 1 "$top/said"; }
 
+# printed PATTERN: fails unless the last `wmall` command printed a line that matches.
+printed() { grep -qE "$1" "$top/said" || { echo "not printed: $1"; exit 1; }; }
+
+# prints PATTERN ARGUMENTS: succeeds if `wmall` prints a line that matches.
+prints() { wmall "${@:2}" && grep -qE "$1" "$top/said"; }
+
 # Stops the node that runs in the current directory.
 stop() {
   kill "${running[$PWD]}"
   wait "${running[$PWD]}"
   unset 'running[$PWD]'
 }
+
+# Starts devnets as the document says, for guides in which one client configuration acts for every party.
+use_plain_devnets() { start_chain=$WMALL_BIN; }
+start_chain=production
 
 # Starts a devnet with a consortium's settings, and links its keys to the paths that the documents use.
 production() {
@@ -120,11 +133,11 @@ wmall() {
     "events -f" | *" --follow") briefly "$WMALL_BIN" "$@" ;;
     health | doctor*) "$WMALL_BIN" "$@" || [[ $? == [34] ]] ;;
     "chain key export "*) "$WMALL_BIN" "$@" --passphrase-file <(echo horse) ;;
-    *" run")
+    *" run" | *" --watch"*)
       "$WMALL_BIN" "$@" >>node.log 2>&1 &
       running[$PWD]=$!
       ;;
-    "devnet up "*--validators*) production "$@" ;;
+    "devnet up "*--validators*) "$start_chain" "$@" ;;
     *) as_signer "$@" | tee "$top/said" ;;
   esac
 }

@@ -11,6 +11,17 @@ use wmall_tests::{binary, repository};
 /// Stands for a line break inside a command, so that each command is one line of the table `commands`.
 const LINE_BREAK: char = '\x0b';
 
+/// The guides that have a journey and a test of their own, by the name of the journey.
+const OWN_JOURNEYS: [(&str, &[&str]); 4] = [
+    ("equity", &["equity", "association"]),
+    (
+        "mall",
+        &["shop", "buy", "messages", "data", "rewards", "keys"],
+    ),
+    ("old-data", &["archive", "mirror"]),
+    ("privacy", &["privacy"]),
+];
+
 /// Returns the commands in a document's `sh` blocks, without comments, each with the heading above it.
 ///
 /// A command that ends in `<<EOF` includes its here-document.
@@ -91,6 +102,38 @@ fn follow(journey: &str, commands: &[(String, String)]) -> String {
     fs::read_to_string(directory.path().join("typed")).unwrap()
 }
 
+/// Returns the commands of a journey in [`OWN_JOURNEYS`], or with `None` those of all other documents.
+fn commands_for(journey: Option<&str>) -> Vec<(String, String)> {
+    let mut all = commands();
+    all.retain(|(place, _)| {
+        let (document, _) = place.split_once(':').unwrap();
+        let owner = OWN_JOURNEYS
+            .iter()
+            .find(|(_, guides)| guides.contains(&document));
+        owner.map(|(name, _)| *name) == journey
+    });
+    all
+}
+
+fn assert_all_typed(commands: &[(String, String)], typed: &str) {
+    // These two build the program, and the second one runs this test.
+    let typed: BTreeSet<&str> = typed.lines().chain(["make demo", "make test"]).collect();
+    let left: Vec<_> = commands
+        .iter()
+        .filter(|(_, command)| !typed.contains(command.as_str()))
+        .collect();
+
+    assert!(
+        left.is_empty(),
+        "no script of tests/journeys/ types {left:#?}"
+    );
+}
+
+fn follow_guides_of(journey: &str) {
+    let commands = commands_for(Some(journey));
+    assert_all_typed(&commands, &follow(journey, &commands));
+}
+
 #[test]
 fn a_here_document_belongs_to_its_command() {
     let text = "# A\n```toml\n# B\n```\n```sh\ncat > f <<EOF\n# C\nx = 1\nEOF\nls  # D\n```\n";
@@ -104,19 +147,35 @@ fn a_here_document_belongs_to_its_command() {
 #[test]
 #[ignore = "test-all: needs the programs that the guides use"]
 fn documented_commands_work_in_order() {
-    let commands = commands();
+    let commands = commands_for(None);
     let typed = std::thread::scope(|scope| {
         let operator = scope.spawn(|| follow("node-operator", &commands));
         follow("devnet", &commands) + &follow("members", &commands) + &operator.join().unwrap()
     });
-    // These two build the program, and the second one runs this test.
-    let typed: BTreeSet<&str> = typed.lines().chain(["make demo", "make test"]).collect();
-    let left: Vec<_> = commands
-        .iter()
-        .filter(|(_, command)| !typed.contains(command.as_str()))
-        .collect();
-    assert!(
-        left.is_empty(),
-        "no script of tests/journeys/ types {left:#?}"
-    );
+
+    assert_all_typed(&commands, &typed);
+}
+
+#[test]
+#[ignore = "test-all: follows whole guides"]
+fn equity_guides_work() {
+    follow_guides_of("equity");
+}
+
+#[test]
+#[ignore = "test-all: follows whole guides"]
+fn mall_guides_work() {
+    follow_guides_of("mall");
+}
+
+#[test]
+#[ignore = "test-all: follows whole guides"]
+fn move_and_mirror_guides_work() {
+    follow_guides_of("old-data");
+}
+
+#[test]
+#[ignore = "test-all: follows whole guides"]
+fn privacy_guide_works() {
+    follow_guides_of("privacy");
 }
