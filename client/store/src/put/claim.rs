@@ -34,7 +34,7 @@ impl ChunkPut {
             ));
         }
 
-        let (_, digests) = self.encode(&bytes)?;
+        let (shards, digests) = self.encode(&bytes)?;
         let topology = self.store.map.topology();
         let (mut receipts, mut slots) = (Receipts::default(), Vec::new());
         if let Some((_, row)) = topology.row_of(self.pool, &id) {
@@ -66,7 +66,8 @@ impl ChunkPut {
                 ack,
                 shard,
             };
-            self.claim_piece(slot.clone(), request, &bytes)
+            let piece = shards.get(usize::from(slot.slot)).unwrap_or(&bytes);
+            self.claim_piece(slot.clone(), request, piece)
         };
         // Most chunks are new, so ask only the primary first.
         if let Some((primary, others)) = slots.split_first() {
@@ -80,6 +81,8 @@ impl ChunkPut {
                 );
             }
         }
+        drop(shards);
+
         if receipts.slots.len() == slots.len() && self.is_durable(id, &receipts) {
             return Ok((receipts.into_commit(id, bytes.len(), digests), true));
         }
@@ -99,19 +102,13 @@ impl ChunkPut {
         )
     }
 
-    /// Returns what a slot stores of a chunk.
-    fn piece(&self, chunk: &Bytes, slot: u8) -> Option<Bytes> {
-        let (shards, _) = self.encode(chunk).ok()?;
-        Some(shards.get(usize::from(slot)).unwrap_or(chunk).clone())
-    }
-
     /// Returns the slot's receipt if it stores the piece. Any error counts as "not stored", including that of an
     /// older release which does not know the call.
     async fn claim_piece(
         &self,
         slot: SlotTarget,
         request: PutRequest,
-        chunk: &Bytes,
+        piece: &Bytes,
     ) -> Vec<SignedReceipt> {
         let (endpoint, plain) = (
             &self.store.endpoint,
@@ -122,9 +119,8 @@ impl ChunkPut {
         if response
             .as_ref()
             .is_err_and(|error| error.code == ErrorCode::Denied)
-            && let Some(piece) = self.piece(chunk, slot.slot)
         {
-            let proof = possession(&endpoint.peer().actor(), &piece).into();
+            let proof = possession(&endpoint.peer().actor(), piece).into();
             response = endpoint
                 .call(
                     &slot.target,

@@ -14,6 +14,14 @@ use wmall_transport::progress::{Progress, STRAGGLER_GRACE, inherit};
 
 use super::chunk::{ChunkPut, Receipts};
 
+/// Why a chunk goes to a primary instead.
+enum NotSent {
+    /// This client, the pool or the network is not suited to direct shards.
+    Unsuitable,
+    /// The shards failed their parity check, so their digests may be wrong too.
+    Corrupt,
+}
+
 impl ChunkPut {
     /// Sends a chunk, as shards if this client may do so.
     pub(super) async fn run(&self, id: ChunkId, bytes: Bytes) -> Result<ChunkCommit, RpcError> {
@@ -21,30 +29,34 @@ impl ChunkPut {
         let sent = Box::pin(self.send_shards(id, bytes.len() as u32, shards, &digests)).await;
 
         match sent {
-            Some(receipts) if self.is_durable(id, &receipts) => {
+            Ok(receipts) if self.is_durable(id, &receipts) => {
                 Ok(receipts.into_commit(id, bytes.len(), digests))
             }
-            _ => {
-                self.complete(id, bytes, digests, sent.unwrap_or_default())
-                    .await
+            Ok(receipts) => self.complete(id, bytes, digests, receipts).await,
+            Err(NotSent::Unsuitable) => {
+                self.complete(id, bytes, digests, Receipts::default()).await
+            }
+            Err(NotSent::Corrupt) => {
+                let (_, digests) = self.encode(&bytes)?;
+                self.complete(id, bytes, digests, Receipts::default()).await
             }
         }
     }
 
-    /// Returns `None` if the chunk should go to a primary.
     async fn send_shards(
         &self,
         id: ChunkId,
         chunk_length: u32,
         shards: Vec<Bytes>,
         digests: &[PieceDigest],
-    ) -> Option<Receipts> {
+    ) -> Result<Receipts, NotSent> {
         let store = &self.store;
-        let length = shards.first()?.len() as u32;
-        let memory = Arc::new(store.direct_shards.admit(length * shards.len() as u32)?);
+        let length = shards.first().ok_or(NotSent::Unsuitable)?.len() as u32;
+        let memory = store.direct_shards.admit(length * shards.len() as u32);
+        let memory = Arc::new(memory.ok_or(NotSent::Unsuitable)?);
 
         let topology = store.map.topology();
-        let (_, row) = topology.row_of(self.pool, &id)?;
+        let (_, row) = topology.row_of(self.pool, &id).ok_or(NotSent::Unsuitable)?;
         let mut slots = store.map.slots(&topology, row);
         slots.retain(|slot| !slot.silent);
         if !self.enough(
@@ -52,7 +64,7 @@ impl ChunkPut {
             row,
             &slots.iter().map(|slot| slot.slot).collect(),
         ) {
-            return None;
+            return Err(NotSent::Unsuitable);
         }
 
         // The shards together are larger than the chunk, which matters between sites.
@@ -60,21 +72,22 @@ impl ChunkPut {
         if !store.endpoint.have_coded_paths(targets())
             || !store.endpoint.allowance(targets()).is_zero()
         {
-            return None;
+            return Err(NotSent::Unsuitable);
         }
 
         // No data node can check a single shard, so look for an error between encoding and hashing here.
-        let stripe = Stripe::new(topology.pools.get(&self.pool)?.pool.scheme).ok()?;
+        let table = topology.pools.get(&self.pool).ok_or(NotSent::Unsuitable)?;
+        let stripe = Stripe::new(table.pool.scheme).map_err(|_| NotSent::Unsuitable)?;
         if !stripe.parity_matches(&shards) {
             store.direct_shards.record_mismatch();
-            return None;
+            return Err(NotSent::Corrupt);
         }
 
         let progress = Progress::default();
         let mut running = JoinSet::new();
         for target in slots {
             let slot = target.slot;
-            let digest = *digests.get(usize::from(slot))?;
+            let digest = *digests.get(usize::from(slot)).ok_or(NotSent::Unsuitable)?;
             let request = PutRequest {
                 upload: self.upload,
                 pool: self.pool,
@@ -90,7 +103,10 @@ impl ChunkPut {
                 }),
             };
 
-            let shard = shards.get(usize::from(slot))?.clone();
+            let shard = shards
+                .get(usize::from(slot))
+                .ok_or(NotSent::Unsuitable)?
+                .clone();
             let this = self.clone();
             let memory = memory.clone();
             let sending = async move {
@@ -121,6 +137,6 @@ impl ChunkPut {
 
         // Late shards continue in the background, so that their repair finds them already stored.
         running.detach_all();
-        Some(receipts)
+        Ok(receipts)
     }
 }
