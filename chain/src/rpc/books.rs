@@ -1,5 +1,7 @@
 //! Reports on the ledger's state: late work for health, and invariants for audits.
 
+use std::sync::Arc;
+
 use jsonrpsee::core::RpcResult;
 use wmall_chain_api::{ApiCode, BacklogView};
 use wmall_chain_runtime::{check_invariants, explain, is_audited, late_disputes};
@@ -36,7 +38,7 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
 }
 
 /// Works on a copy, so that blocks execute meanwhile.
-pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String>> {
+pub(super) async fn broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<String>> {
     static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let turn = TURN.try_lock().map_err(|_| {
         error(
@@ -44,22 +46,23 @@ pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String
             "another audit is running; try again later",
         )
     })?;
-    let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else {
-        return Err(error(
-            ApiCode::Unavailable,
-            "no block is final yet, or this validator is catching up",
-        ));
-    };
 
-    let directory = ledger.directory.clone();
     let check = move || {
         let _turn = turn;
+        // Freezing flushes the state database, so it blocks too.
+        let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else {
+            return Err(error(
+                ApiCode::Unavailable,
+                "no block is final yet, or this validator is catching up",
+            ));
+        };
+
         let pages = frozen.leaves.map(|page| {
             Ok(Vec::from_iter(
                 page?.into_iter().filter(|(key, _)| is_audited(key)),
             ))
         });
-        let mut copy = AuditCopy::write(&directory, pages).map_err(unreadable)?;
+        let mut copy = AuditCopy::write(&ledger.directory, pages).map_err(unreadable)?;
 
         let broken = check_invariants(&copy).err().map(|broken| broken.0);
         copy.failure.take().map(unreadable).map_or(Ok(broken), Err)

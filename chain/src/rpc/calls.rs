@@ -438,7 +438,7 @@ impl ChainApiServer for Api {
     }
 
     async fn invariants(&self) -> RpcResult<Option<String>> {
-        books::broken_invariant(&self.node.ledger).await
+        books::broken_invariant(self.node.ledger.clone()).await
     }
 
     async fn links(&self) -> RpcResult<Vec<LinkView>> {

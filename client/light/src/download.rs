@@ -26,24 +26,10 @@ const LONGEST: Duration = Duration::from_secs(3600);
 impl Network {
     /// Connects to the nearest up-to-date validator, for a call that reads its whole state.
     pub async fn dial_for_long_call(&self) -> Result<WsClient, ChainError> {
-        let mut statuses = self.statuses().await;
-        statuses.rotate_left(self.nearest().await);
-
-        let (validator, status) = statuses
-            .into_iter()
-            .min_by_key(|(_, status)| {
-                status
-                    .as_ref()
-                    .map(|status| status.is_behind())
-                    .map_err(drop)
-            })
-            .ok_or_else(|| {
-                ChainError::Unreachable("the configuration lists no validators".into())
-            })?;
-        status?;
+        let (validator, _) = self.choose_validator(self.nearest().await, |_| 0).await?;
 
         self.dialer
-            .dial_counting(&validator, LONGEST, Arc::default())
+            .dial_counting(validator, LONGEST, Arc::default())
             .await
     }
 

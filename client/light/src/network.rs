@@ -176,10 +176,18 @@ impl Network {
         first: usize,
         lacks: impl Fn(&StatusView) -> u64,
     ) -> Result<Connection, ChainError> {
-        let (mut others, mut last) = (
-            Vec::new(),
-            ChainError::Unreachable("the configuration lists no validators".into()),
-        );
+        Ok(self.choose_validator(first, lacks).await?.1)
+    }
+
+    /// Like [`Self::choose`], but also returns the validator's address.
+    pub(crate) async fn choose_validator(
+        &self,
+        first: usize,
+        lacks: impl Fn(&StatusView) -> u64,
+    ) -> Result<(&Address, Connection), ChainError> {
+        let mut others = Vec::new();
+        let mut last = ChainError::Unreachable("the configuration lists no validators".into());
+
         for i in 0..self.validators.len() {
             let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
             let limit = if is_only_one_left {
@@ -199,8 +207,8 @@ impl Network {
             match dialled {
                 Ok((client, status)) => {
                     match (status.is_behind(), lacks(&status), status.is_cut_off()) {
-                        (false, 0, false) => return Ok(client),
-                        faults => others.push((faults, client)),
+                        (false, 0, false) => return Ok((validator, client)),
+                        faults => others.push((faults, (validator, client))),
                     }
                 }
                 Err(error) => {
@@ -213,7 +221,7 @@ impl Network {
         others
             .into_iter()
             .min_by_key(|(faults, _)| *faults)
-            .map(|(_, client)| client)
+            .map(|(_, chosen)| chosen)
             .ok_or(last)
     }
 
