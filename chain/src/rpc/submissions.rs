@@ -20,8 +20,6 @@ const MAX_COMBINED_BYTES: usize = 4 << 10;
 const GROUP_CALLS: usize = 64;
 /// A longer wait starts a further worker, because the others may be waiting for the disk.
 const MAX_WAIT: Duration = Duration::from_millis(20);
-/// While calls overlap, a worker waits this long for the next group to grow. A small group costs more per signature.
-const GATHER: Duration = Duration::from_millis(5);
 
 struct Call {
     arrived: Instant,
@@ -112,16 +110,10 @@ impl Submissions {
             // A panic drops the group, whose callers then get an error.
             let _ = self.workers.users.run(move || this.admit_group()).await;
 
-            let should_gather = {
-                let mut queue = self.queue();
-                if queue.calls.is_empty() || queue.workers > 1 && !queue.is_behind() {
-                    queue.workers -= 1;
-                    return;
-                }
-                queue.calls.len() > 1 && !queue.is_behind()
-            };
-            if should_gather {
-                tokio::time::sleep(GATHER).await;
+            let mut queue = self.queue();
+            if queue.calls.is_empty() || queue.workers > 1 && !queue.is_behind() {
+                queue.workers -= 1;
+                return;
             }
         }
     }
