@@ -9,7 +9,7 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpListener;
 use tokio_util::task::TaskTracker;
 use wmall_runtime::Shutdown;
@@ -25,6 +25,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const READER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum size of each of a connection's buffers, in bytes.
 const BUFFER_BYTES: usize = 64 << 10;
+/// Size of the buffer below TLS. Without it, rustls reads 4 KiB per system call.
+const TLS_READ_BYTES: usize = 32 << 10;
 /// Delay after a failed `accept`.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
@@ -62,6 +64,8 @@ pub(crate) async fn serve(
             let Some(acceptor) = acceptor else {
                 return connection.serve(stream).await;
             };
+
+            let stream = BufReader::with_capacity(TLS_READ_BYTES, stream);
             if let Ok(Ok(stream)) =
                 tokio::time::timeout(IDLE_TIMEOUT, acceptor.accept(stream)).await
             {
