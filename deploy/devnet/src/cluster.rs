@@ -1,7 +1,7 @@
 //! Creates, starts, controls and removes a devnet whose nodes run as separate processes.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::{Duration, Instant};
@@ -10,13 +10,13 @@ use rustix::process::Signal;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_client::{Client, ClientConfig};
-use wmall_proto::{NodeName, PoolName, Scheme, ZoneName};
-use wmall_runtime::ports::Ports;
+use wmall_proto::{PoolName, Scheme};
 
 use crate::chain::{Chain, make_archive, wait_until_active};
 use crate::error::{DevnetError, at};
 use crate::files::{rejoin_config, write_cluster};
 use crate::layout::{Layout, NodeKind, NodePlan};
+use crate::plan::{UpOptions, plan};
 use crate::process::{Launch, is_running, signal, wait_gone};
 use crate::prometheus;
 use crate::ready::wait_for_nodes;
@@ -29,56 +29,6 @@ const READY: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 /// How long a node gets to stop before it is killed.
 const STOP: Duration = Duration::from_secs(15);
-
-/// Options for creating a devnet.
-#[derive(Debug, Clone)]
-pub struct UpOptions {
-    /// Number of metadata nodes: 1, 3 or 5.
-    pub metadata: u32,
-    /// Number of data nodes: 1 to 64.
-    pub data: u32,
-    /// Number of validators: 4 to 21, or 0 for no chain.
-    pub validators: u32,
-    /// Number of gateways: at most 8.
-    pub gateways: u32,
-    /// Whether to start the chain's explorer.
-    pub explorer: bool,
-    /// Number of zones to spread the data nodes over. `None` gives each node its own zone.
-    pub zones: Option<u32>,
-    /// Settings that the nodes share.
-    pub settings: Settings,
-    /// Schemes of the pools to create. If empty, creates `3x` given at least three data nodes, and also
-    /// `rs-4-2` given at least six.
-    pub schemes: Vec<Scheme>,
-    /// Base-2 logarithm of the number of placement groups per pool.
-    pub pg_bits: u8,
-    /// IP address that all nodes listen on. It must belong to this machine.
-    pub ip: IpAddr,
-    /// Whether the nodes keep running after the calling process exits.
-    pub detach: bool,
-}
-
-impl Default for UpOptions {
-    fn default() -> Self {
-        Self {
-            metadata: 3,
-            data: 5,
-            validators: 0,
-            gateways: 0,
-            explorer: false,
-            zones: None,
-            settings: Settings {
-                max_bytes: 8 << 30,
-                dashboard_downloads: true,
-                ..Settings::default()
-            },
-            schemes: Vec::new(),
-            pg_bits: wmall_proto::pg::DEFAULT_PG_BITS,
-            ip: Ipv4Addr::LOCALHOST.into(),
-            detach: true,
-        }
-    }
-}
 
 /// Current status of a devnet node.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -572,149 +522,4 @@ pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetEr
         // A validator was already initialized when its key was generated for the genesis.
         NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => Ok(()),
     }
-}
-
-/// Validates `options`, and assigns names, zones and free ports to the nodes.
-pub(crate) fn plan(options: &UpOptions, is_production: bool) -> Result<Vec<NodePlan>, DevnetError> {
-    if !matches!(options.metadata, 1 | 3 | 5) {
-        let why = format!(
-            "a devnet needs 1, 3 or 5 metadata nodes, not {}",
-            options.metadata
-        );
-        return Err(DevnetError::Plan(why));
-    }
-    if !matches!(options.validators, 0 | 4..=21) {
-        let why = format!(
-            "a devnet needs either no validators or 4 to 21, not {}",
-            options.validators
-        );
-        return Err(DevnetError::Plan(why));
-    }
-    if options.data == 0 || options.data > 64 {
-        return Err(DevnetError::Plan(format!(
-            "a devnet needs 1 to 64 data nodes, not {}",
-            options.data
-        )));
-    }
-    let Settings {
-        merchants,
-        settlement_period,
-        protocol,
-        ..
-    } = options.settings;
-    if (merchants > 0 || settlement_period.is_some()) && (options.validators == 0 || protocol < 2) {
-        return Err(DevnetError::Plan(
-            "merchants need a chain of protocol 2; add --validators 4".into(),
-        ));
-    }
-    if settlement_period.is_some_and(|period| !(10..=30 * 86_400).contains(&period.as_secs())) {
-        return Err(DevnetError::Plan(
-            "a devnet's settlement period is between 10 s and 30 days".into(),
-        ));
-    }
-    if options.settings.equity && (merchants == 0 || protocol < 3) {
-        return Err(DevnetError::Plan(
-            "WMALL needs protocol 3 and merchants; add --merchants 2".into(),
-        ));
-    }
-    if options.settings.channels > 0 && (options.validators == 0 || protocol < 3) {
-        return Err(DevnetError::Plan(
-            "channels need a chain of protocol 3; add --validators 4".into(),
-        ));
-    }
-    if options.explorer && options.validators == 0 {
-        return Err(DevnetError::Plan(
-            "the explorer needs a chain; add --validators 4".into(),
-        ));
-    }
-    if options.gateways > 8 {
-        return Err(DevnetError::Plan(
-            "a devnet can have at most 8 gateways".into(),
-        ));
-    }
-    let zones = options.zones.unwrap_or(options.data);
-    if zones == 0 || zones > options.data {
-        return Err(DevnetError::Plan(format!(
-            "cannot spread {} data nodes over {zones} zones; use at least one zone, and no more zones than \
-             data nodes",
-            options.data
-        )));
-    }
-    let mut ports = Ports::new(options.ip);
-    let mut port = || {
-        let failed = |source| DevnetError::Io {
-            what: "cannot find a free port".into(),
-            source,
-        };
-        ports.take().map_err(failed)
-    };
-    let name = |role: &str, i: u32| {
-        NodeName::new(format!("{role}-{i}")).map_err(|e| DevnetError::Plan(e.to_string()))
-    };
-    let mut plans = Vec::new();
-    for i in 1..=options.metadata {
-        let (address, ops) = (port()?, port()?);
-        let join = port()?;
-        // The dashboard uses plain HTTP, so enable it only on a loopback address.
-        let dashboard = options.ip.is_loopback().then(&mut port).transpose()?;
-        let kind = NodeKind::MetadataNode {
-            id: u64::from(i),
-            join: join.into(),
-            dashboard,
-        };
-        plans.push(NodePlan {
-            name: name("metadata", i)?,
-            kind,
-            address: address.into(),
-            ops: Some(ops),
-        });
-    }
-    for i in 1..=options.data {
-        let (address, ops) = (port()?, port()?);
-        let zone = format!("zone-{}", (i - 1) % zones + 1);
-        let zone = ZoneName::new(zone).map_err(|e| DevnetError::Plan(e.to_string()))?;
-        let kind = NodeKind::DataNode { zone };
-        plans.push(NodePlan {
-            name: name("data", i)?,
-            kind,
-            address: address.into(),
-            ops: Some(ops),
-        });
-    }
-    for chain in Chain::all(&options.settings) {
-        for i in 1..=options.validators {
-            let address = port()?;
-            let ops = port()?;
-            let mut rpc = port()?;
-            // Without tokens, a validator serves RPC only on a loopback address.
-            if !is_production && !rpc.ip().is_loopback() {
-                rpc.set_ip(Ipv4Addr::LOCALHOST.into());
-            }
-
-            plans.push(NodePlan {
-                name: name(&chain.role(), i)?,
-                kind: NodeKind::Validator { rpc },
-                address: address.into(),
-                ops: Some(ops),
-            });
-        }
-    }
-    for i in 1..=options.gateways {
-        let (address, ops) = (port()?, port()?);
-        plans.push(NodePlan {
-            name: name("gateway", i)?,
-            kind: NodeKind::Gateway,
-            address: address.into(),
-            ops: Some(ops),
-        });
-    }
-    if options.explorer {
-        plans.push(NodePlan {
-            name: name("explorer", 1)?,
-            kind: NodeKind::Explorer,
-            address: port()?.into(),
-            ops: None,
-        });
-    }
-    Ok(plans)
 }

@@ -11,11 +11,12 @@ use wmall_proto::status::NodeState;
 use wmall_proto::{BucketName, FileId, ObjectName};
 
 use crate::blocks;
-use crate::cluster::{Devnet, UpOptions};
+use crate::cluster::Devnet;
 use crate::demo_chain;
 pub use crate::demo_chain::Say;
 use crate::error::{DevnetError, at};
 use crate::layout::NodeKind;
+use crate::plan::UpOptions;
 
 /// Seed and size in bytes of the sample files that are generated if the user supplies none.
 const GENERATED: [(u64, u64); 5] = [

@@ -10,9 +10,10 @@ use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::rpc::Ack;
 use wmall_proto::status::ClusterStatus;
 
-use crate::cluster::{Devnet, UpOptions};
+use crate::cluster::Devnet;
 use crate::demo_chain::Say;
 use crate::error::DevnetError;
+use crate::plan::UpOptions;
 
 const DISK_BYTES: u64 = 256 << 20;
 /// Three copies of this fill four disks to 0.54, and three to 0.72.

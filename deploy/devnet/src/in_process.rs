@@ -8,10 +8,11 @@ use tokio::task::JoinSet;
 use wmall_client::{Client, ClientConfig};
 use wmall_runtime::Shutdown;
 
-use crate::cluster::{UpOptions, init_node, make_pools, plan};
+use crate::cluster::{init_node, make_pools};
 use crate::error::DevnetError;
 use crate::files::write_cluster;
 use crate::layout::{Layout, NodeKind, NodePlan};
+use crate::plan::{UpOptions, plan};
 use crate::ready::wait_for_nodes;
 
 /// Timeout for the cluster to start.
