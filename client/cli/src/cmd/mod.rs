@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 mod consent;
 mod context;
 pub(crate) mod equity;
+mod error_codes;
 pub(crate) mod extensions;
 mod files;
 pub(crate) mod loyalty;

@@ -8,6 +8,7 @@ use wmall_chain_runtime::{Modules, result_codes};
 use wmall_ledger::Runtime;
 use wmall_proto::ErrorCode;
 
+use super::error_codes::CLI_CODES;
 use crate::args::suggest::all_commands;
 use crate::exit::Failure;
 
@@ -151,34 +152,6 @@ fn parameters() -> String {
         + &table(["parameter", "default", "range", "since protocol", "meaning"], rows)
 }
 
-const OWN_CODES: [[&str; 2]; 7] = [
-    [
-        "`usage`",
-        "An argument is missing or invalid. `--help` lists them.",
-    ],
-    [
-        "`bad_config`",
-        "The configuration is missing or invalid. The error names the file and the setting.",
-    ],
-    ["`local`", "A local file cannot be read or written."],
-    [
-        "`invalid_file`",
-        "An imported file has an invalid row or header.",
-    ],
-    [
-        "`mismatch`",
-        "A merchant's own balances differ from the ledger.",
-    ],
-    [
-        "`invalid_draft`",
-        "A draft would fail, or this key may not sign it.",
-    ],
-    [
-        "`refused`",
-        "A validator rejected the request, or the token may not make it.",
-    ],
-];
-
 fn errors() -> String {
     let of_store = variants(schemars::schema_for!(ErrorCode).as_value())
         .into_iter()
@@ -194,7 +167,9 @@ fn errors() -> String {
     });
     let of_cli = table(
         ["code", "meaning"],
-        OWN_CODES.map(|row| row.map(String::from)),
+        CLI_CODES
+            .iter()
+            .map(|(code, meaning)| [format!("`{code}`"), meaning.to_string()]),
     );
     let of_store = table(["code", "meaning"], of_store);
     let of_ledger = table(
@@ -224,6 +199,40 @@ pub(super) fn write(directory: &Path) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn source_below(path: &Path) -> String {
+        match std::fs::read_dir(path) {
+            Ok(entries) => entries
+                .map(|entry| source_below(&entry.unwrap().path()))
+                .collect(),
+            Err(_) => std::fs::read_to_string(path).unwrap(),
+        }
+    }
+
+    #[test]
+    fn reference_lists_every_literal_error_code() {
+        let source = source_below(Path::new("src"));
+        let codes: Vec<&str> = ["Failure::new", "Failure::check", "Self::new", "Self::check"]
+            .iter()
+            .flat_map(|constructor| source.split(constructor))
+            .filter_map(|call| {
+                call.strip_prefix('(')?
+                    .trim_start()
+                    .strip_prefix('"')?
+                    .split('"')
+                    .next()
+            })
+            .collect();
+        assert!(codes.contains(&"old_format"));
+
+        let page = errors();
+        for code in codes {
+            assert!(
+                page.contains(&format!("`{code}`")),
+                "add {code} to CLI_CODES"
+            );
+        }
+    }
 
     #[test]
     fn reference_names_every_entry() {

@@ -86,7 +86,8 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
             );
             let key = key.map_err(|e| Failure::role("validator init", &e))?;
             line(&format!(
-                "validator {key}: add it to a new chain with `chain genesis add`"
+                "validator {key}: start it with `validator run`, or first add it to a new chain with \
+                 `chain genesis add`"
             ))
         }
         RoleCommand::Run { exit_with_parent } => {
