@@ -35,7 +35,7 @@ const AT_ONCE: usize = 100;
 const CALLS: usize = 8;
 /// Number of sequential transactions used to measure latency on an idle chain.
 const ALONE: usize = 20;
-const LOAD_TIMEOUT: Duration = Duration::from_secs(600);
+pub(crate) const LOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// Categories of CPU time: four within the validators, and the client.
 const PARTS: [&str; 5] = [
     "signatures, RPC and consensus",
@@ -199,7 +199,7 @@ pub(crate) fn validators(devnet: &Devnet) -> Vec<(u32, std::net::SocketAddr)> {
 }
 
 pub(crate) async fn connect(address: std::net::SocketAddr) -> Result<WsClient> {
-    let builder = WsClientBuilder::default().request_timeout(Duration::from_secs(120));
+    let builder = WsClientBuilder::default().request_timeout(LOAD_TIMEOUT);
     Ok(builder.build(format!("ws://{address}")).await?)
 }
 

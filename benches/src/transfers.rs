@@ -1,7 +1,5 @@
 //! Funds accounts, and measures the transfers between them.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::assets::{Act, MAX_OUTPUTS};
@@ -9,7 +7,7 @@ use wmall_client::{ChainClient, ClientConfig};
 use wmall_devnet::Devnet;
 use wmall_ledger::{AccountId, AssetId, Body};
 
-use crate::ledger::{ACCOUNTS, chain_of, load_from, signed};
+use crate::ledger::{ACCOUNTS, LOAD_TIMEOUT, chain_of, load_from, signed};
 
 const ASSET: AssetId = AssetId(0);
 /// Approximate size of a transfer in bytes.
@@ -29,7 +27,7 @@ pub(crate) async fn funded(devnet: &Devnet, accounts: usize, units: u64) -> Resu
     let config = config
         .chain
         .context("the client configuration has no chain")?;
-    let client = ChainClient::new(&config, Duration::from_secs(60))?;
+    let client = ChainClient::new(&config, LOAD_TIMEOUT)?;
     let operator = KeyFile::load(&devnet.layout().root().join("accounts/operator.key"))?;
     let keys = (0..accounts)
         .map(|_| KeyFile::generate())
