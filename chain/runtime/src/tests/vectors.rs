@@ -1,4 +1,4 @@
-//! Test vectors that `tests/vectors/ledger.py` computes independently from docs/formats.md. They must not
+//! Test vectors that the scripts in `tests/vectors/` compute independently from docs/formats.md. They must not
 //! change, or existing chains would no longer replay.
 
 use wmall_ledger::{Checkpoint, Event, Frontier, TransactionId};
@@ -38,6 +38,31 @@ fn the_first_block_and_its_checkpoint_are_pinned() {
         root,
         checkpoint.digest(),
     ];
+    assert_eq!(found.map(|digest| digest.to_string()), expected);
+}
+
+#[test]
+fn first_block_of_protocol_5_is_pinned() {
+    let genesis = Genesis {
+        version: 5,
+        ..genesis(FeeRule::FREE)
+    };
+    let sections = Sections::from([("protocol-5".to_string(), Default::default())]);
+    let mut chain = Chain::launched(&genesis, &sections);
+
+    let transaction = signed(chain.act(1, 0, transfer(2, 5)), &[1]);
+    let header = chain.run(vec![transaction]).header;
+    let root = state_root(&chain.state);
+    let checkpoint =
+        Checkpoint::behind(&header, &chain.state, (root, chain.state.len() as u64)).unwrap();
+
+    let expected = [
+        "074ac9c676146c0bc7a730bcf44f7f85b8d0889cc2e168cdf0f0d8bcc2a6f85d",
+        "417676eceee98ba7c7dd75e59c35c5710413e6f19e5bf539db00726eef886d28",
+        "3e19b9020e4e6510b9b57cd44e172112ee42985d16cf7789f0906615f0e8c88c",
+        "68cc81758bce3d97e4c4520b5fc9f7dc37c5804fc311336886996fa73ef9d3fe",
+    ];
+    let found = [chain.id.0, header.hash(), root, checkpoint.digest()];
     assert_eq!(found.map(|digest| digest.to_string()), expected);
 }
 
