@@ -23,7 +23,7 @@ MINIO   := 2025.01.20
 S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31 minio-client=2025.05
 PEERS   := $(if $(filter batches gateway wan,$(BENCH)),peers)
 # Benchmarks run on a network with an MTU of 1500, except those that need no network or bring their own.
-ISOLATED := $(if $(filter planner consensus equity state scale explorer operators wan,$(BENCH)),,./benches/isolated.sh)
+ISOLATED := $(if $(filter planner consensus state scale explorer operators wan,$(BENCH)),,./benches/isolated.sh)
 # Prebuilt tools, which all checkouts share. Tests find them through the link target/tools.
 TOOLS   := $(or $(CARGO_HOME),$(HOME)/.cargo)/wmall/tools
 # Directory of input files for `make test-real`.
@@ -120,7 +120,8 @@ check-rust:
 	$(TARGET)/debug/wmall-codegen --check
 
 check-scripts: sdk-tools
-	$(TOOLS)/python/bin/ruff check --no-cache tests/model tests/s3 tests/sdk tests/retail tests/ci tests/compat tests/releases client/python
+	$(TOOLS)/python/bin/ruff check --no-cache tests/model tests/s3 tests/sdk tests/retail tests/ci tests/compat tests/releases \
+	  tests/vectors/protocol_5.py client/python
 	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TARGET)/mypy src examples ../../tests/ci ../../tests/compat
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
 	client/js/node_modules/.bin/tsc -p client/js/app
@@ -178,11 +179,11 @@ bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchm
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) $(if $(filter older operators,$(BENCH)),WMALL_OLD_BIN=$(OLD_BIN)) \
 	  $(ISOLATED) $(RELEASE)-benches $(BENCH)
 
-bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
-	for name in ledger accounts allowances due contracts points equity mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+bench-chain: ## Run all ledger and archive benchmarks at all sizes (over an hour, 11 GiB of memory)
+	for name in ledger accounts allowances due contracts points mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
-	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger
+	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=14000 $(MAKE) bench BENCH=ledger
 	for count in 7 21; do WMALL_VALIDATORS=$$count $(MAKE) bench BENCH=opaque; done
 	WMALL_VALIDATORS=21 WMALL_ENVELOPES=44 WMALL_SECONDS=60 $(MAKE) bench BENCH=opaque
 	WMALL_SECONDS=300 $(MAKE) bench BENCH=archive
@@ -193,7 +194,7 @@ peers: # Install the stores that the benchmarks compare with. One that fails to 
 
 vectors: ## Check the test vectors of docs/formats.md with an independent implementation
 	@$(call pip,vectors,tests/vectors/requirements.txt)
-	for name in receipts consensus ledger; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
+	for name in receipts consensus ledger protocol_5; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
 SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills store models retail seeds)
 .PHONY: $(SOAKS)

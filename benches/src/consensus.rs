@@ -96,11 +96,15 @@ struct Net<'a> {
 }
 
 impl<'a> Net<'a> {
-    fn new(size: usize, real: bool, checkers: Vec<&'a dyn Checker>) -> Result<Self> {
+    fn new(
+        size: usize,
+        real: bool,
+        config: Config,
+        checkers: Vec<&'a dyn Checker>,
+    ) -> Result<Self> {
         let kind = if real { Keys::Real } else { Keys::Stub };
         let keys: Vec<PublicKey> = (0..size).map(|n| kind.key(n)).collect();
         let set = ValidatorSet::new(Epoch(0), keys.clone())?;
-        let config = Config::default();
         let replica = |n: usize| {
             let signer = if real {
                 kind.signer(n)
@@ -263,7 +267,7 @@ impl<'a> Net<'a> {
 /// fill the window.
 fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
     let checker = Counting::default();
-    let mut net = Net::new(4, false, vec![&checker])?;
+    let mut net = Net::new(4, false, Config::default(), vec![&checker])?;
     let started = Instant::now();
     let mut number = 0;
     while started.elapsed() < Duration::from_secs(3) {
@@ -294,7 +298,7 @@ fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
 /// validators.
 fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
     let (checker, batches) = (Counting::default(), 40);
-    let mut net = Net::new(size, false, vec![&checker])?;
+    let mut net = Net::new(size, false, Config::default(), vec![&checker])?;
     net.counts_bytes = true;
     let (messages, bytes, checks) = (net.messages, net.bytes, checker.0.load(Ordering::Relaxed));
     for number in 0..batches {
@@ -321,12 +325,19 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
 fn view_change() -> Result<(Duration, Duration, u64)> {
     let size = 21;
     let checkers: Vec<CachingChecker> = (0..size).map(|_| CachingChecker::default()).collect();
+    let window = Config::default().window();
+    // With a shorter pipeline, the batches would share a few proposals instead of filling the window.
+    let config = Config {
+        pipeline: window,
+        ..Config::default()
+    };
     let mut net = Net::new(
         size,
         true,
+        config,
         checkers.iter().map(|c| c as &dyn Checker).collect(),
     )?;
-    let window = net.config.window();
+
     net.hushed = true;
     for number in 0..window {
         net.submit(1, number, &*Keys::Real.signer(1))?;

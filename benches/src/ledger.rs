@@ -540,7 +540,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     single_calls(devnet, &chain, transactions / 2, report).await?;
 
     let packed = Load {
-        accounts: 100,
+        accounts: (count * CALLS).max(100),
         count: transactions / 20,
         bytes: PACKED,
     };

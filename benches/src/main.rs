@@ -15,7 +15,6 @@ mod consensus;
 mod contract_floods;
 mod contracts;
 mod disk;
-mod equity;
 mod escrow;
 mod execution;
 mod explorer;
@@ -163,9 +162,6 @@ fn main() -> Result<()> {
     if which.wants("consensus") {
         consensus::run(&mut report)?;
     }
-    if which.wants("equity") {
-        equity::run(&mut report)?;
-    }
     let needs_peers = ["batches", "gateway", "ranges", "wan"]
         .iter()
         .any(|name| which.is(name));
@@ -233,7 +229,6 @@ fn main() -> Result<()> {
         "export",
         "contracts",
         "consensus",
-        "equity",
         "state",
         "scale",
         "operators",
