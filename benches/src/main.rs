@@ -131,6 +131,11 @@ impl Selection {
             Some("batches") => options.data = 3,
             _ => {}
         }
+
+        // These replay blocks from a bare genesis, without the module sections that later protocols need.
+        if self.is("archive") || self.is("recovery") {
+            options.settings.protocol = 1;
+        }
         options
     }
 }

@@ -209,7 +209,8 @@ fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Resul
         writeln!(
             out,
             "{rows}-{row},{},{}.50",
-            row * 7919 % (rows / 5),
+            // Member 0 would be a guest.
+            1 + row * 7919 % (rows / 5),
             1 + row % 90
         )
     })?;

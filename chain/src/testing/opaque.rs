@@ -1,7 +1,7 @@
 //! A validator that generates its own load of opaque transactions, to benchmark consensus and its logs.
 //!
 //! An opaque transaction is 512 bytes that are neither signed nor executed. Many are packed into one
-//! *envelope*: a real transaction for a module that does not exist. The mempool, the network, consensus and
+//! *envelope*: a real transaction that holds them as one record. The mempool, the network, consensus and
 //! all three logs run as usual, including fsync. The load bypasses the RPC server.
 
 use std::collections::VecDeque;
@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use wmall_chain_api::KeyFile;
-use wmall_ledger::{Body, TransactionId, Unsigned, encode};
+use wmall_chain_runtime::records::Record;
+use wmall_ledger::{TransactionId, Unsigned, encode};
 use wmall_runtime::Shutdown;
 
 use super::Outcome;
@@ -72,10 +73,11 @@ async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome
 
 /// Builds an envelope. Each has its own sender, so that none waits for another's nonce.
 fn envelope(parts: &Parts) -> Outcome<Vec<u8>> {
-    let body = Body {
-        module: u16::MAX,
-        payload: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES],
-    };
+    let body = Record {
+        topic: "opaque".into(),
+        data: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES],
+    }
+    .body();
     let (key, until) = (KeyFile::generate()?, parts.clock.now().0 + 600_000);
     Ok(encode(&key.sign(Unsigned::new(
         &parts.ledger.chain,
