@@ -26,6 +26,7 @@ fill_account bob.key
 typed 'privacy: Bridges'
 eventually prints 'locks 20\.0+ POINT' bridge ls
 kill "${running[$PWD]}"
+unset 'running[$PWD]'
 
 head -c 5000 /dev/urandom >invoice.pdf
 fill_account bank.key
