@@ -40,7 +40,8 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let client = connect(validators(devnet)[0].1).await?;
-    let (mut took, begun) = (Vec::new(), Instant::now());
+    let mut took = Vec::new();
+    let begun = Instant::now();
     for n in 0..READS {
         let started = Instant::now();
         client.block(Some(1 + n * 7919 % (first - 1))).await?;
@@ -52,7 +53,8 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         .put(&mut &[7u8; 64 << 10][..], &PutOptions::default())
         .await?
         .id;
-    let (mut took, begun) = (Vec::new(), Instant::now());
+    let mut took = Vec::new();
+    let begun = Instant::now();
     for _ in 0..READS {
         let started = Instant::now();
         let mut download = store.get(&Source::File(file), None).await?;
@@ -93,7 +95,8 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
             wmall_chain::execute_blocks(&genesis, &blocks, checks).map_err(|e| anyhow!(e))?;
         anyhow::Ok(count as f64 / took.as_secs_f64())
     };
-    let (alone, checked) = (rate(false)?, rate(true)?);
+    let alone = rate(false)?;
+    let checked = rate(true)?;
     let beside = format!("with signature verification: {checked:.0}/s");
     report.plain(
         "execution of archived records, one core",
@@ -137,12 +140,12 @@ pub(crate) async fn run(
         count: transactions,
         bytes: RECORD,
     };
-    let (stop, behind) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU64::new(0)),
-    );
+    let stop = Arc::new(AtomicBool::new(false));
+    let behind = Arc::new(AtomicU64::new(0));
     let watching = tokio::spawn({
-        let (address, stop, behind) = (validators(devnet)[0].1, stop.clone(), behind.clone());
+        let address = validators(devnet)[0].1;
+        let stop = stop.clone();
+        let behind = behind.clone();
         async move {
             let client = connect(address).await?;
             while !stop.load(Ordering::Relaxed) {
@@ -187,16 +190,16 @@ pub(crate) async fn run(
     );
 
     devnet.stop_all();
-    let (mut archived, mut alone) = (Vec::new(), Vec::new());
+    let mut archived = Vec::new();
+    let mut alone = Vec::new();
     for _ in 0..RUNS {
         archived.push(rate(&folder.join("with"), binary, true, work).await?);
         alone.push(rate(&folder.join("without"), binary, false, work).await?);
     }
-    let (archived, alone) = (median(archived), median(alone));
-    let (figure, reference) = (
-        format!("{archived:.0}/s"),
-        format!("without an archive: {alone:.0}/s"),
-    );
+    let archived = median(archived);
+    let alone = median(alone);
+    let figure = format!("{archived:.0}/s");
+    let reference = format!("without an archive: {alone:.0}/s");
     report.share(
         "signed records of 512 B, archived",
         figure,

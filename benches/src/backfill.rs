@@ -77,13 +77,11 @@ pub(crate) async fn wait(
 
 /// Puts 400 files of 64 KiB.
 pub(crate) async fn put_small(store: &Client) -> Result<Vec<FileId>> {
-    let (options, mut files) = (
-        PutOptions {
-            ack: Ack::All,
-            ..PutOptions::default()
-        },
-        Vec::new(),
-    );
+    let options = PutOptions {
+        ack: Ack::All,
+        ..PutOptions::default()
+    };
+    let mut files = Vec::new();
     for n in 0..400u64 {
         let mut content = vec![0u8; SMALL];
         content[..8].copy_from_slice(&n.to_le_bytes());
@@ -107,10 +105,12 @@ pub(crate) async fn gets(
     files: &[FileId],
     (most, over): (Duration, &Arc<AtomicBool>),
 ) -> Result<Calls> {
-    let (begun, until) = (Instant::now(), Instant::now() + most);
+    let begun = Instant::now();
+    let until = Instant::now() + most;
     let mut running = tokio::task::JoinSet::new();
     for (reader, store) in readers.into_iter().enumerate() {
-        let (files, over) = (files.to_vec(), over.clone());
+        let files = files.to_vec();
+        let over = over.clone();
         running.spawn(async move {
             let mut times = Vec::new();
             for n in (reader..).step_by(READERS) {

@@ -72,7 +72,8 @@ async fn streams(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
     while let Some(result) = results.next().await {
         result?;
     }
-    let (puts, begun) = (begun.elapsed(), Instant::now());
+    let puts = begun.elapsed();
+    let begun = Instant::now();
     let mut downloads = client
         .get_many(stream::iter(&names).map(|name| Source::Object(bucket.clone(), name.clone())));
     while let Some(download) = downloads.next().await {

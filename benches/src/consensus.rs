@@ -174,8 +174,8 @@ impl<'a> Net<'a> {
                     }
                     Output::Execute(block) => {
                         self.executed += 1;
-                        let (sequence, state) =
-                            (block.proposal.sequence, block.certificate.vote.digest);
+                        let sequence = block.proposal.sequence;
+                        let state = block.certificate.vote.digest;
                         let done = block.proposal.batches;
                         self.over[at].extend(&done);
                         inputs.push_back(Input::Executed {
@@ -297,10 +297,13 @@ fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
 /// Returns the messages, bytes and signature checks needed to commit a block with one batch, summed over all
 /// validators.
 fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
-    let (checker, batches) = (Counting::default(), 40);
+    let checker = Counting::default();
+    let batches = 40;
     let mut net = Net::new(size, false, Config::default(), vec![&checker])?;
     net.counts_bytes = true;
-    let (messages, bytes, checks) = (net.messages, net.bytes, checker.0.load(Ordering::Relaxed));
+    let messages = net.messages;
+    let bytes = net.bytes;
+    let checks = checker.0.load(Ordering::Relaxed);
     for number in 0..batches {
         net.submit(number as usize % size, number, &Unsigned)?;
     }

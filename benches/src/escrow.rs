@@ -27,7 +27,9 @@ const RETURN_PERIOD_MS: u64 = 7 * 86_400_000;
 
 /// Returns a ledger whose orders were all received at the same time.
 fn with_received_orders() -> Result<Ledger> {
-    let ((mut ledger, council), gateway, shop) = (Ledger::new()?, key(BUYERS), key(BUYERS + 1));
+    let (mut ledger, council) = Ledger::new()?;
+    let gateway = key(BUYERS);
+    let shop = key(BUYERS + 1);
     let merchant = AccountId::of(&shop);
     let admit = |key: &PublicKey, role| {
         let account = AccountId::of(key);
@@ -102,9 +104,8 @@ fn with_received_orders() -> Result<Ledger> {
     };
     let place = Act::Place(purchase.into()).body();
     for order in 1..=ORDERS {
-        let (buyer, take) = (key(order % BUYERS), |step| {
-            Act::Update { order, step }.body()
-        });
+        let buyer = key(order % BUYERS);
+        let take = |step| Act::Update { order, step }.body();
         actions.extend([
             (buyer, place.clone()),
             (shop, take(Step::Accept)),
@@ -138,7 +139,8 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             .collect::<Result<_>>()?,
     );
     ledger.now += RETURN_PERIOD_MS;
-    let (mut closed, mut times) = (0, Vec::new());
+    let mut closed = 0;
+    let mut times = Vec::new();
     while closed < ORDERS as usize {
         // This fails if a transfer is put off.
         let (millis, count) = ledger.run(&transfers)?;
@@ -152,7 +154,8 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         &blocks,
         "each also ran 1,000 transfers",
     );
-    let (slowest, busy) = (times.iter().copied().fold(0.0, f64::max), median(times));
+    let slowest = times.iter().copied().fold(0.0, f64::max);
+    let busy = median(times);
     let baseline = format!("slowest {slowest:.1} ms; without closings {quiet:.1} ms");
     report.plain(
         "same, execution time per block (p50)",

@@ -52,7 +52,8 @@ impl Ledger {
         actions: &[(PublicKey, Body)],
         code: u16,
     ) -> Result<(f64, usize)> {
-        let (chain, mut transactions) = (self.genesis.id(), Vec::new());
+        let chain = self.genesis.id();
+        let mut transactions = Vec::new();
         for (key, body) in actions {
             let sender = if self.genesis.council.keys.contains(key) {
                 council()
@@ -76,7 +77,8 @@ impl Ledger {
             });
         }
         self.sequence += 1;
-        let (sequence, none) = (Sequence(self.sequence), Digest([0; 32]));
+        let sequence = Sequence(self.sequence);
+        let none = Digest([0; 32]);
         let block = Block {
             sequence,
             epoch: Epoch(0),

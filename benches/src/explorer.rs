@@ -35,7 +35,8 @@ async fn grow(devnet: &Devnet, shop: &KeyFile, (rounds, count): (usize, usize)) 
         transfers::rate(devnet, count, Some(shop.account())).await?;
     }
     for (_, address) in validators(devnet) {
-        let (rpc, started) = (connect(address).await?, Instant::now());
+        let rpc = connect(address).await?;
+        let started = Instant::now();
         while wmall_chain_api::ChainApiClient::status(&rpc)
             .await
             .map(|at| at.final_height < at.height)?

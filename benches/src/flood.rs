@@ -28,7 +28,8 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Goodput> {
         }
     }
     let quiet = small::run(devnet, "quiet").await?;
-    let (flood, begun) = (Flood::start(udp, tcp), std::time::Instant::now());
+    let flood = Flood::start(udp, tcp);
+    let begun = std::time::Instant::now();
     tokio::time::sleep(Duration::from_millis(500)).await;
     let loud = small::run(devnet, "loud").await?;
     let datagrams = flood.sent() as f64 / begun.elapsed().as_secs_f64();

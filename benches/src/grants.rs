@@ -28,7 +28,8 @@ fn enrol(devnet: &Devnet, (directory, binary): (&Path, &Path)) -> Result<ClientC
         .args(create)
         .output()?
         .stdout;
-    let (token, home) = (String::from_utf8(token)?, directory.join("reader"));
+    let token = String::from_utf8(token)?;
+    let home = directory.join("reader");
     let init = [
         "user",
         "init",
@@ -57,10 +58,8 @@ async fn rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]
     small::each(&clients, "file", (FILES / 4, FILES), small::get).await?;
     let started = Instant::now();
     small::each(&clients, "file", (3 * FILES, FILES), small::get).await?;
-    let (gets, started) = (
-        (3 * FILES) as f64 / started.elapsed().as_secs_f64(),
-        Instant::now(),
-    );
+    let gets = (3 * FILES) as f64 / started.elapsed().as_secs_f64();
+    let started = Instant::now();
     let download = clients[0]
         .0
         .get(&Source::Object((**bucket).clone(), "large".parse()?), None)
@@ -76,10 +75,8 @@ pub(crate) async fn run(
     places: (&Path, &Path),
     report: &mut Report,
 ) -> Result<()> {
-    let (operator, bucket) = (
-        devnet.connect().await?,
-        Arc::new(BucketName::new("grants")?),
-    );
+    let operator = devnet.connect().await?;
+    let bucket = Arc::new(BucketName::new("grants")?);
     operator
         .create_bucket(
             (*bucket).clone(),
@@ -101,7 +98,8 @@ pub(crate) async fn run(
     operator
         .put(&mut Generated::new(1, LARGE), &options)
         .await?;
-    let (user, mut pairs) = (enrol(devnet, places)?, Vec::new());
+    let user = enrol(devnet, places)?;
+    let mut pairs = Vec::new();
     for round in 0..PAIRS {
         let mut pair = [[0.0; 2]; 2];
         for is_enforced in [round % 2 == 0, round % 2 == 1] {

@@ -88,7 +88,8 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
     let [mut rest, mut execution, mut logs, mut kernel] = [0.0; 4];
     for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
         let [user, system] = cpu_seconds_of(&process).context("a validator has exited")?;
-        (rest, kernel) = (rest + user, kernel + system);
+        rest = rest + user;
+        kernel = kernel + system;
         for thread in std::fs::read_dir(process.join("task"))?
             .flatten()
             .map(|entry| entry.path())
@@ -168,7 +169,8 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
         .filter(|v| v.key != key.public())
         .map(|v| v.address.parse());
     let victims = victims.collect::<Result<Vec<_>, _>>()?;
-    let (of, by) = (genesis.clone(), key.clone());
+    let of = genesis.clone();
+    let by = key.clone();
     let attack = tokio::spawn(async move { wmall_chain::attack(&of, &by, &victims).await });
     let with = load(devnet, &genesis.id(), some).await?.rate;
     ensure!(!attack.is_finished(), "the attack stopped early");
@@ -258,12 +260,12 @@ async fn probe_latency(
     chain: ChainId,
     probes: Arc<Probes>,
 ) -> Result<Vec<f64>> {
-    let (client, key, mut all) = (connect(address).await?, KeyFile::generate()?, Vec::new());
+    let client = connect(address).await?;
+    let key = KeyFile::generate()?;
+    let mut all = Vec::new();
     while !probes.stop.load(Ordering::Relaxed) {
-        let (transaction, started) = (
-            Bytes(record(&chain, &key, all.len() as u64, RECORD)),
-            Instant::now(),
-        );
+        let transaction = Bytes(record(&chain, &key, all.len() as u64, RECORD));
+        let started = Instant::now();
         // Retry while the mempool is full. That wait counts as latency.
         let id = loop {
             let answer = client
@@ -405,14 +407,16 @@ async fn load_by(
     let reader = connect(all[0].1).await?;
     let first = reader.status().await?.height + 1;
     let before = used(all.iter().map(|(pid, _)| *pid))?;
-    let (started, mut writers) = (Instant::now(), JoinSet::new());
+    let started = Instant::now();
+    let mut writers = JoinSet::new();
     let probes = Arc::new(Probes::default());
     let beside = tokio::spawn(probe_latency(all[0].1, *chain, probes.clone()));
     for ((_, address), calls) in all.iter().cycle().zip(calls) {
         let address = *address;
         writers.spawn(async move { submit(&connect(address).await?, calls).await });
     }
-    let (mut executed, mut next) = (0, first);
+    let mut executed = 0;
+    let mut next = first;
     while executed < sent + probes.ordered.load(Ordering::Relaxed) {
         ensure!(
             started.elapsed() < LOAD_TIMEOUT,
@@ -493,7 +497,8 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         20.0,
         "×",
     );
-    let (checks, count) = (checks_per_second()?, validators(devnet).len());
+    let checks = checks_per_second()?;
+    let count = validators(devnet).len();
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
     let Loaded {
         rate,

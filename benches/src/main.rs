@@ -106,18 +106,14 @@ impl Selection {
                 options.settings.index_blocks = 0;
             }
             Some("explorer") => {
-                (
-                    options.validators,
-                    options.explorer,
-                    options.settings.segment_blocks,
-                ) = (4, true, 0);
+                options.validators = 4;
+                options.explorer = true;
+                options.settings.segment_blocks = 0;
             }
             Some("archive") => {
                 options.validators = 4;
-                (
-                    options.settings.segment_blocks,
-                    options.settings.snapshot_blocks,
-                ) = (50, 50);
+                options.settings.segment_blocks = 50;
+                options.settings.snapshot_blocks = 50;
             }
             Some("accounts") => {
                 options.validators = 4;

@@ -38,7 +38,8 @@ fn counted(pid: u32, name: &str) -> Result<u64> {
 
 /// Returns the highest peak memory among the metadata nodes and among the data nodes, in bytes.
 pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
-    let (mut metadata, mut data) = (0, 0);
+    let mut metadata = 0;
+    let mut data = 0;
     for node in devnet.nodes() {
         let bytes = peak(node.entry.pid)?;
         match node.entry.kind {
@@ -52,7 +53,8 @@ pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
 
 /// Returns the higher peak memory of `wmall put` and `wmall get` for a 1 GiB file, in bytes.
 pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result<u64> {
-    let (file, out) = (folder.join("gib"), folder.join("back"));
+    let file = folder.join("gib");
+    let out = folder.join("back");
     let mut content = vec![0u8; 1 << 20];
     let mut writer = std::io::BufWriter::new(std::fs::File::create(&file)?);
     for i in 0..1024u64 {
@@ -61,7 +63,8 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
     }
     drop(writer);
     let config = devnet.layout().client().display().to_string();
-    let (file, out) = (file.display().to_string(), out.display().to_string());
+    let file = file.display().to_string();
+    let out = out.display().to_string();
     let (put, cid) = watched(binary, &["--config", &config, "-q", "put", &file])?;
     let (get, _) = watched(
         binary,

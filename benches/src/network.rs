@@ -53,10 +53,8 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
         &NodeName::new("sink")?,
         day,
     )?;
-    let (source, sink) = (
-        Identity::load(&folder.join("source"))?,
-        Identity::load(&folder.join("sink"))?,
-    );
+    let source = Identity::load(&folder.join("source"))?;
+    let sink = Identity::load(&folder.join("sink"))?;
     let (announce, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || -> Result<()> {
         let runtime = Builder::new_current_thread().enable_all().build()?;

@@ -136,16 +136,12 @@ fn compare_stores(
     directory: &Path,
     report: &mut Report,
 ) -> Result<()> {
-    let (input, output) = (
-        directory.join("in").display().to_string(),
-        directory.join("out").display().to_string(),
-    );
+    let input = directory.join("in").display().to_string();
+    let output = directory.join("out").display().to_string();
     for (what, rounds, blocks) in [("16 KiB, CLI", CLI_CALLS, 1), ("1 GiB, CLI", RUNS, 1 << 16)] {
         compare(report, ["put", "get"], what, rounds, |round, release| {
-            let (name, mut file) = (
-                format!("b/{blocks}-{round}"),
-                std::fs::File::create(&input)?,
-            );
+            let name = format!("b/{blocks}-{round}");
+            let mut file = std::fs::File::create(&input)?;
             (0..blocks).try_for_each(|block| {
                 file.write_all(&small::content(&format!("{name}/{block}")))
             })?;
@@ -161,22 +157,19 @@ fn compare_stores(
     let connect = |release: &Release| {
         anyhow::Ok(runtime.block_on(Client::connect(&ClientConfig::load(&release.config())?))?)
     };
-    let (clients, bucket) = (
-        [connect(&releases[0])?, connect(&releases[1])?],
-        Arc::new("b".parse()?),
-    );
+    let clients = [connect(&releases[0])?, connect(&releases[1])?];
+    let bucket = Arc::new("b".parse()?);
     compare(
         report,
         ["put", "get"],
         "16 KiB, SDK",
         SDK_CALLS,
         |round, release| {
-            let (client, begun) = (
-                (clients[release].clone(), Arc::clone(&bucket)),
-                Instant::now(),
-            );
+            let client = (clients[release].clone(), Arc::clone(&bucket));
+            let begun = Instant::now();
             runtime.block_on(small::put(client.clone(), round.to_string()))?;
-            let (put, begun) = (begun.elapsed(), Instant::now());
+            let put = begun.elapsed();
+            let begun = Instant::now();
             runtime.block_on(small::get(client, round.to_string()))?;
             Ok([put.as_secs_f64(), begun.elapsed().as_secs_f64()])
         },

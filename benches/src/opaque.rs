@@ -84,10 +84,8 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     let started = Instant::now();
     let times = ordered_within(Duration::from_secs(env_or("WMALL_SECONDS", MEASURED)))?;
     ensure!(!times.is_empty(), "nothing was ordered");
-    let (rate, p50) = (
-        (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64(),
-        median(times),
-    );
+    let rate = (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64();
+    let p50 = median(times);
     if validators.len() == 4 {
         report.number(&what, rate, 60_000.0, "/s");
         report.at_most(

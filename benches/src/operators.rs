@@ -254,10 +254,8 @@ fn key_of(number: u16, disk: u8) -> SigningKey {
 
 /// Registers a simulated data node.
 async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
-    let (name, net) = (
-        format!("rack-{number}"),
-        cluster.folder().display().to_string(),
-    );
+    let name = format!("rack-{number}");
+    let net = cluster.folder().display().to_string();
     let identity = cluster.path(&name);
     let issue = [
         "cluster", "issue", "--dir", &net, "--role", "data", "--name", &name, "--out", &identity,

@@ -48,7 +48,8 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
     let rows = propose_rows(&candidates, scheme.width(), PG_BITS, 7)?;
     let fact = |candidate: Candidate| {
         let disk = candidate.disk;
-        let (state, free_bytes) = (DiskState::Up, 10 << 40);
+        let state = DiskState::Up;
+        let free_bytes = 10 << 40;
         (
             disk,
             DiskFact {
@@ -92,7 +93,8 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
 /// Marks the disks that match `gone` as down, and their pieces as suspect.
 fn lose(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
     for fact in snapshot.disks.values_mut().filter(|f| gone(&f.candidate)) {
-        (fact.state, fact.down_since_ms) = (DiskState::Down, Some(0));
+        fact.state = DiskState::Down;
+        fact.down_since_ms = Some(0);
     }
     for slot in snapshot.groups.iter_mut().flat_map(|g| &mut g.slots) {
         if snapshot
@@ -109,18 +111,17 @@ pub(crate) fn run() -> Result<Planner> {
     let (whole, scheme) = snapshot()?;
     let mut zone_lost = whole.clone();
     lose(&mut zone_lost, |c| c.zone.as_str() == "zone-3");
-    let (policy, budget) = (
-        Policy {
-            together_ms: 60_000,
-            override_halt: true,
-        },
-        Budget {
-            to_disk: 64,
-            from_disk: 64,
-            ..Budget::ALL
-        },
-    );
-    let (mut plans, mut moves) = (Vec::new(), 0);
+    let policy = Policy {
+        together_ms: 60_000,
+        override_halt: true,
+    };
+    let budget = Budget {
+        to_disk: 64,
+        from_disk: 64,
+        ..Budget::ALL
+    };
+    let mut plans = Vec::new();
+    let mut moves = 0;
     for _ in 0..RUNS {
         let begun = Instant::now();
         moves = plan_repairs(&zone_lost, &policy, &budget).moves.len();
@@ -167,7 +168,8 @@ pub(crate) fn encode() -> Result<(f64, f64)> {
     let stripe = Stripe::new("rs:4+2".parse()?)?;
     let code = ReedSolomon::new(4, 2).map_err(|e| anyhow::anyhow!("{e:?}"))?;
     let parts = [Bytes::from(chunk.clone())];
-    let (mut cut, mut alone) = (Vec::new(), Vec::new());
+    let mut cut = Vec::new();
+    let mut alone = Vec::new();
     for _ in 0..RUNS {
         let begun = Instant::now();
         for _ in 0..TIMES {

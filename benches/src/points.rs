@@ -77,12 +77,10 @@ impl Shops<'_> {
 
     /// Returns new keys that each have enough TEA for their transactions.
     async fn customers(&self) -> Result<Vec<KeyFile>> {
-        let (keys, shop) = (
-            (0..KEYS)
-                .map(|_| KeyFile::generate())
-                .collect::<Result<Vec<_>, _>>()?,
-            &self.merchants[0],
-        );
+        let keys = (0..KEYS)
+            .map(|_| KeyFile::generate())
+            .collect::<Result<Vec<_>, _>>()?;
+        let shop = &self.merchants[0];
         for some in keys.chunks(points::MAX_ENTRIES) {
             let units = CONVERTED * (self.count / KEYS + 2) as u64;
             let entries = Vec::from_iter(
@@ -181,8 +179,10 @@ impl Shops<'_> {
             .await?;
         }
 
-        let (keys, before) = (self.customers().await?, self.supply(1).await?);
-        let (from, to) = (self.merchants[0].account(), self.merchants[1].account());
+        let keys = self.customers().await?;
+        let before = self.supply(1).await?;
+        let from = self.merchants[0].account();
+        let to = self.merchants[1].account();
         let convert = exchange::Act::Convert {
             from,
             to,
@@ -202,7 +202,8 @@ impl Shops<'_> {
 
 /// Imports a generated export, and returns the seconds and the importer's peak memory.
 fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Result<(f64, u64)> {
-    let (file, layout) = (folder.join("sales.csv"), devnet.layout());
+    let file = folder.join("sales.csv");
+    let layout = devnet.layout();
     let mut out = std::io::BufWriter::new(std::fs::File::create(&file)?);
     writeln!(out, "reference,member,amount")?;
     (0..rows).try_for_each(|row| {
@@ -252,17 +253,16 @@ pub(crate) async fn run(
                 .join(format!("accounts/merchant-{n}.key")),
         )
     });
-    let (client, count) = (
-        ChainClient::new(&config, Duration::from_secs(60))?,
-        env_or("WMALL_TRANSACTIONS", 32_000) as usize,
-    );
+    let client = ChainClient::new(&config, Duration::from_secs(60))?;
+    let count = env_or("WMALL_TRANSACTIONS", 32_000) as usize;
     let shops = Shops {
         devnet,
         client,
         merchants: merchants.collect::<Result<_, _>>()?,
         count,
     };
-    let (tea, mut runs) = (shops.client.asset_by_symbol("TEA").await?.id, Vec::new());
+    let tea = shops.client.asset_by_symbol("TEA").await?.id;
+    let mut runs = Vec::new();
     for _ in 0..RUNS {
         runs.push(shops.rates(tea).await?);
     }
@@ -281,10 +281,8 @@ pub(crate) async fn run(
         );
     }
     let rows = env_or("WMALL_ROWS", 20_000);
-    let (small, large) = (
-        import(devnet, places, rows)?,
-        import(devnet, places, 10 * rows)?,
-    );
+    let small = import(devnet, places, rows)?;
+    let large = import(devnet, places, 10 * rows)?;
     for (rows, (seconds, peak)) in [(rows, small), (10 * rows, large)] {
         report.plain(
             &format!("importing {rows} rows"),

@@ -55,18 +55,14 @@ fn compare(
 
 /// Returns the rates of a large put and get, and of small puts and gets.
 async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 4]> {
-    let (name, prefix) = (
-        format!("large-{round}").parse::<wmall_proto::ObjectName>()?,
-        PREFIXES[round as usize],
-    );
+    let name = format!("large-{round}").parse::<wmall_proto::ObjectName>()?;
+    let prefix = PREFIXES[round as usize];
     let options = PutOptions {
         object: Some((bucket.clone(), name.clone())),
         ..PutOptions::default()
     };
-    let (clients, mut started) = (
-        vec![(store.clone(), Arc::new(bucket.clone())); small::CLIENTS],
-        Instant::now(),
-    );
+    let clients = vec![(store.clone(), Arc::new(bucket.clone())); small::CLIENTS];
+    let mut started = Instant::now();
     let mut per_second = |count: f64| {
         count
             / std::mem::replace(&mut started, Instant::now())
@@ -90,10 +86,8 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
 }
 
 async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
-    let (store, buckets) = (
-        devnet.connect().await?,
-        [BucketName::new("plain")?, BucketName::new("sealed")?],
-    );
+    let store = devnet.connect().await?;
+    let buckets = [BucketName::new("plain")?, BucketName::new("sealed")?];
     for bucket in &buckets {
         store
             .create_bucket(bucket.clone(), None, BucketRules::default())
@@ -133,7 +127,8 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
         detach: false,
         ..UpOptions::default()
     };
-    (options.settings.index_blocks, options.settings.channels) = (0, 1);
+    options.settings.index_blocks = 0;
+    options.settings.channels = 1;
     let mut devnet = Devnet::up(folder, binary, &options).await?;
     let (idle, genesis) = if is_channel {
         ("", "channels/channel-1-genesis")
@@ -141,10 +136,8 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
         ("channel-1-", "genesis")
     };
     (1..=4).try_for_each(|number| devnet.stop(&format!("{idle}validator-{number}")))?;
-    let (chain, started) = (
-        GenesisFiles::new(&folder.join(genesis)).load()?.id(),
-        Instant::now(),
-    );
+    let chain = GenesisFiles::new(&folder.join(genesis)).load()?.id();
+    let started = Instant::now();
     let work = Load {
         accounts: crate::ledger::ACCOUNTS,
         count: 60_000,
@@ -162,12 +155,10 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
 }
 
 fn range_proofs(report: &mut Report) -> Result<()> {
-    let (chain, owner, mut claims, mut all) = (
-        crate::scale::genesis()?.id(),
-        AccountId([1; 32]),
-        Vec::new(),
-        Vec::new(),
-    );
+    let chain = crate::scale::genesis()?.id();
+    let owner = AccountId([1; 32]);
+    let mut claims = Vec::new();
+    let mut all = Vec::new();
     for nonce in 0..PROOFS as u64 {
         let openings = [nonce, 7].map(|units| Opening {
             units,
@@ -180,11 +171,9 @@ fn range_proofs(report: &mut Report) -> Result<()> {
             for_owner: vec![0; shielded::SEALED_BYTES],
             for_auditor: Vec::new(),
         };
-        let (outputs, asset, offset) = (
-            commitments.iter().map(output).collect(),
-            AssetId(0),
-            [0; 32],
-        );
+        let outputs = commitments.iter().map(output).collect();
+        let asset = AssetId(0);
+        let offset = [0; 32];
         let action = shielded::Move {
             asset,
             spend: vec![nonce],
@@ -209,7 +198,8 @@ fn range_proofs(report: &mut Report) -> Result<()> {
         })?;
         all.push(unsigned);
     }
-    let (library, all) = (amount::library_batch(&claims), Vec::from_iter(&all));
+    let library = amount::library_batch(&claims);
+    let all = Vec::from_iter(&all);
     ensure!(
         library() && Modules.verify_proofs(&all) == [true; PROOFS],
         "a proof is invalid"
@@ -250,7 +240,8 @@ impl Runtime for WithoutProofs {
 
 fn plain_transfers(report: &mut Report) -> Result<()> {
     const COUNT: u64 = 10_000;
-    let (mut genesis, key) = (crate::scale::genesis()?, [9; 32]);
+    let mut genesis = crate::scale::genesis()?;
+    let key = [9; 32];
     let sender = AccountId::of(&key);
     genesis.assets = vec![wmall_ledger::FirstAsset {
         name: "points".into(),
@@ -268,14 +259,12 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
             .into_iter()
             .filter_map(|(key, value)| Some((key, value?))),
     );
-    let (body, chain) = (
-        assets::Act::Transfer {
-            asset: AssetId(0),
-            outputs: vec![(AccountId([2; 32]), 1)],
-        }
-        .body(),
-        genesis.id(),
-    );
+    let body = assets::Act::Transfer {
+        asset: AssetId(0),
+        outputs: vec![(AccountId([2; 32]), 1)],
+    }
+    .body();
+    let chain = genesis.id();
     let transfer = |nonce| Transaction {
         unsigned: Unsigned::new(&chain, sender, nonce, 1, body.clone()),
         signatures: vec![Signed {
@@ -283,7 +272,8 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
             signature: [0; 64],
         }],
     };
-    let (none, transactions) = (Digest([0; 32]), (0..COUNT).map(transfer).collect());
+    let none = Digest([0; 32]);
+    let transactions = (0..COUNT).map(transfer).collect();
     let block = Block {
         sequence: Sequence(1),
         epoch: Epoch(0),

@@ -32,7 +32,8 @@ pub(crate) async fn status(devnet: &Devnet, validator: usize) -> Result<StatusVi
 
 /// Waits until all blocks that are final now have been archived. Returns the height of the last one.
 pub(crate) async fn wait_until_archived(devnet: &Devnet) -> Result<u64> {
-    let (end, started) = (status(devnet, 0).await?.final_height, Instant::now());
+    let end = status(devnet, 0).await?.final_height;
+    let started = Instant::now();
     while status(devnet, 0).await?.persisted_height < end {
         ensure!(
             started.elapsed() < LIMIT,
@@ -70,14 +71,15 @@ pub(crate) async fn prove_segments(
     folder: &Path,
     report: &mut Report,
 ) -> Result<()> {
-    let (store, genesis) = (devnet.connect().await?, genesis_of(devnet)?);
-    let (segments, config) = (
-        segments(&store, &genesis.id()).await?,
-        ClientConfig::load(&devnet.layout().client())?,
-    );
+    let store = devnet.connect().await?;
+    let genesis = genesis_of(devnet)?;
+    let segments = segments(&store, &genesis.id()).await?;
+    let config = ClientConfig::load(&devnet.layout().client())?;
     let last = segments.last().context("nothing is archived")?.last;
     let validator = EmptyValidator::new(folder, &genesis).map_err(|e| anyhow!(e))?;
-    let (mut got, mut proven, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut got = Vec::new();
+    let mut proven = Vec::new();
+    let mut bytes = 0;
     for _ in 0..RUNS {
         let started = Instant::now();
         for name in &segments {

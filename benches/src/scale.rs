@@ -47,10 +47,8 @@ fn snapshot(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) 
     memory::reset_peak()?;
     let started = Instant::now();
     let files = trial.take().map_err(|error| anyhow!(error))?;
-    let (took, peak) = (
-        started.elapsed().as_secs_f64(),
-        memory::peak(std::process::id())?,
-    );
+    let took = started.elapsed().as_secs_f64();
+    let peak = memory::peak(std::process::id())?;
     let beside = format!(
         "{:.0} MiB, peak memory {:.0} MiB",
         mib(snapshots::bytes(files.iter())?),
@@ -96,7 +94,8 @@ fn measure(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -
 /// Runs the `scale` benchmark.
 pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let genesis = &genesis()?;
-    let (leaves, folder) = (env_or("WMALL_LEAVES", 100_000_000), folder.join("state"));
+    let leaves = env_or("WMALL_LEAVES", 100_000_000);
+    let folder = folder.join("state");
     let small = measure(&folder, genesis, leaves / 10, report)?;
     let large = measure(&folder, genesis, leaves, report)?;
     report.at_most(

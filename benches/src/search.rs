@@ -52,7 +52,8 @@ pub(crate) fn listing(number: u64) -> Listing {
         description: None,
         images: Vec::new(),
     };
-    let (sku, stock) = (details.code.clone(), Some(1_000_000));
+    let sku = details.code.clone();
+    let stock = Some(1_000_000);
     Listing {
         details,
         variants: vec![Variant {
@@ -66,7 +67,8 @@ pub(crate) fn listing(number: u64) -> Listing {
 }
 
 async fn list(client: &ChainClient, shop: &KeyFile, numbers: Range<u64>) -> Result<()> {
-    let (all, merchant) = (Vec::from_iter(numbers.map(listing)), shop.account());
+    let all = Vec::from_iter(numbers.map(listing));
+    let merchant = shop.account();
     let bodies = all.chunks(MAX_LISTINGS).map(|some| {
         Act::List {
             merchant,
@@ -88,7 +90,8 @@ const KINDS: [(&str, usize, bool); 3] = [
 async fn measure(client: &ChainClient) -> Result<Vec<(f64, f64)>> {
     let mut all = Vec::new();
     for (_, words, has_category) in KINDS {
-        let (mut rounds, mut found) = (Vec::new(), 0);
+        let mut rounds = Vec::new();
+        let mut found = 0;
         for _ in 0..5 {
             let started = Instant::now();
             found = 0;

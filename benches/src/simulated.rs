@@ -39,12 +39,15 @@ impl Simulated {
         let rows = &self.topology.pools.get(&self.pool).context("no pool")?.rows;
         let ours = (0..).zip(rows).filter(|(_, row)| self.is_ours(row));
         let groups: Arc<[u32]> = ours.map(|(group, _)| group).collect();
-        let (this, mut running) = (Arc::new(self), JoinSet::new());
+        let this = Arc::new(self);
+        let mut running = JoinSet::new();
         for lane in 0..AT_ONCE as u64 {
-            let (this, groups) = (this.clone(), groups.clone());
+            let this = this.clone();
+            let groups = groups.clone();
             running.spawn(async move {
                 for number in (lane..files).step_by(AT_ONCE) {
-                    let (maker, groups) = (this.clone(), groups.clone());
+                    let maker = this.clone();
+                    let groups = groups.clone();
                     let commit =
                         tokio::task::spawn_blocking(move || maker.file(number, &groups)).await??;
                     let request = RequestId::new(now_ms(), random::bytes());
@@ -109,8 +112,12 @@ impl Simulated {
             chunks.extend(self.with_receipts(upload, &some)?);
         }
         chunks.extend(self.with_receipts(upload, &[block])?);
-        let (pool, chunk_size) = (self.pool, MIN_CHUNK_SIZE);
-        let (object, condition, parts, ack) = (None, Condition::None, 0, Ack::All);
+        let pool = self.pool;
+        let chunk_size = MIN_CHUNK_SIZE;
+        let object = None;
+        let condition = Condition::None;
+        let parts = 0;
+        let ack = Ack::All;
         Ok(CommitRequest::File {
             upload,
             pool,

@@ -73,7 +73,8 @@ where
     let puts = each(clients, "file", (FILES, FILES), put).await?;
     let between = switches()?;
     let gets = each(clients, "file", (FILES * GETS, FILES), get).await?;
-    let (of_puts, of_gets) = ((between - at_first) as f64, (switches()? - between) as f64);
+    let of_puts = (between - at_first) as f64;
+    let of_gets = (switches()? - between) as f64;
     Ok(Small {
         puts,
         gets,
@@ -141,7 +142,8 @@ where
     let started = Instant::now();
     let mut running: JoinSet<Result<Vec<Duration>>> = JoinSet::new();
     for (i, client) in clients.iter().enumerate() {
-        let (client, step) = (client.clone(), clients.len());
+        let client = client.clone();
+        let step = clients.len();
         running.spawn(async move {
             let mut times = Vec::new();
             for n in (i..count).step_by(step) {

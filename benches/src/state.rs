@@ -130,7 +130,9 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         change(&mut some.iter().copied(), 0)?;
     }
     disk.0.flush();
-    let (started, written_before, mut bytes) = (Instant::now(), written()?, 0);
+    let started = Instant::now();
+    let written_before = written()?;
+    let mut bytes = 0;
     for round in 0..rounds(leaves) {
         bytes += change(&mut changed(round, leaves, key), (round % 255) as u8 + 1)?;
     }

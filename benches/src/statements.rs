@@ -20,7 +20,8 @@ const PERIOD_MS: u64 = 30 * 86_400_000;
 
 /// Runs the part of the `points` benchmark that needs no cluster.
 pub(crate) fn run(report: &mut Report) -> Result<()> {
-    let ((mut ledger, council), gateway) = (Ledger::new()?, key(MERCHANTS));
+    let (mut ledger, council) = Ledger::new()?;
+    let gateway = key(MERCHANTS);
     let admit = |key: &PublicKey, role| {
         members::Act::Admit {
             account: AccountId::of(key),
@@ -79,7 +80,8 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             .collect::<Result<_>>()?,
     );
     ledger.now += PERIOD_MS;
-    let (mut closed, mut times) = (0, Vec::new());
+    let mut closed = 0;
+    let mut times = Vec::new();
     while closed < MERCHANTS as usize {
         let (millis, count) = ledger.run(&transfers)?;
         ensure!(count > 0, "only {closed} statements were closed");
@@ -91,7 +93,8 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         &format!("{} blocks", times.len()),
         "each also ran 1,000 transfers",
     );
-    let (slowest, busy) = (times.iter().copied().fold(0.0, f64::max), median(times));
+    let slowest = times.iter().copied().fold(0.0, f64::max);
+    let busy = median(times);
     let beside = format!("slowest {slowest:.1} ms; without closings {quiet:.1} ms");
     report.plain(
         "same, execution time per block (p50)",

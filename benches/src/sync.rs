@@ -26,12 +26,11 @@ pub(crate) fn run(
         anyhow::Ok((begun.elapsed().as_secs_f64(), memory))
     };
     wmall(&["bucket", "create", "sync"])?;
-    let (mut seconds, mut peak) = (Vec::new(), 0);
+    let mut seconds = Vec::new();
+    let mut peak = 0;
     for count in COUNTS {
-        let (source, remote) = (
-            directory.join(format!("source-{count}")),
-            format!("sync/{count}/"),
-        );
+        let source = directory.join(format!("source-{count}"));
+        let remote = format!("sync/{count}/");
         std::fs::create_dir(&source)?;
         for n in 0..count {
             std::fs::write(
@@ -42,10 +41,8 @@ pub(crate) fn run(
         // Let the files settle and reach the disk, so that neither is measured.
         rustix::fs::syncfs(std::fs::File::open(&source)?)?;
         std::thread::sleep(Duration::from_secs(1));
-        let (source, copy) = (
-            source.canonicalize()?.display().to_string(),
-            directory.canonicalize()?.join(format!("copy-{count}")),
-        );
+        let source = source.canonicalize()?.display().to_string();
+        let copy = directory.canonicalize()?.join(format!("copy-{count}"));
         let copy = copy.display().to_string();
         let passes = [
             wmall(&["sync", &source, &remote])?,
@@ -62,7 +59,8 @@ pub(crate) fn run(
         .into_iter()
         .enumerate()
     {
-        let (few, many) = (seconds[0][i], seconds[1][i]);
+        let few = seconds[0][i];
+        let many = seconds[1][i];
         report.at_most(
             &format!("sync, {pass}: 100,000 files ({many:.1} s) against 10,000 ({few:.2} s)"),
             many / few,

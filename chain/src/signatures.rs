@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn a_signature_that_is_known_vouches_for_nothing_else() {
-        let (known, key) = (KnownSignatures::default(), KeyFile::generate().unwrap());
+        let known = KnownSignatures::default();
+        let key = KeyFile::generate().unwrap();
         let signature = wmall_rbft::Signer::sign(&key.signer(), b"vote");
         for _ in 0..2 {
             assert!(known.check(&key.public(), b"vote", &signature));
@@ -118,7 +119,8 @@ mod tests {
     /// key of small order, which has a signature that is valid for every message.
     #[test]
     fn batch_and_single_verification_both_follow_zip_215() {
-        let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());
+        let chain = ChainId(Digest([7; 32]));
+        let key = KeyFile::generate().unwrap();
         let body = Body {
             module: 2,
             payload: vec![1],
@@ -151,7 +153,8 @@ mod tests {
 
     #[test]
     fn a_bad_signature_is_found_among_good_ones() {
-        let (chain, key) = (ChainId(Digest([7; 32])), KeyFile::generate().unwrap());
+        let chain = ChainId(Digest([7; 32]));
+        let key = KeyFile::generate().unwrap();
         let body = Body {
             module: 2,
             payload: vec![1],

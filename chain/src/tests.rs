@@ -149,10 +149,8 @@ impl Chain {
                 .unwrap();
         }
         let genesis = files.load().unwrap();
-        let (running, disks) = (
-            configs.iter().map(|_| None).collect(),
-            vec![None; validators],
-        );
+        let running = configs.iter().map(|_| None).collect();
+        let disks = vec![None; validators];
         Self {
             disks,
             root,
@@ -197,11 +195,9 @@ impl Chain {
 
     pub(crate) fn start(&mut self, i: usize) {
         let shutdown = Shutdown::new();
-        let (config, stop, disk) = (
-            self.configs[i].clone(),
-            shutdown.clone(),
-            self.disks[i].clone(),
-        );
+        let config = self.configs[i].clone();
+        let stop = shutdown.clone();
+        let disk = self.disks[i].clone();
         let (tries, inside) = mpsc::channel();
         let task = tokio::spawn(async move {
             loop {
@@ -328,7 +324,8 @@ impl Chain {
             assert_eq!(answers[0].refused, None, "{answers:?}");
             ids.push(answers[0].id.unwrap());
         }
-        let (mut light, mut known) = (LightClient::new(&self.genesis).unwrap(), 0);
+        let mut light = LightClient::new(&self.genesis).unwrap();
+        let mut known = 0;
         for id in ids {
             let view = client.wait(id, Stage::Final, 60_000).await.unwrap();
             assert_eq!((view.stage, view.code), (Stage::Final, Some(0)));
@@ -466,7 +463,8 @@ async fn four_validators_agree_and_come_back() {
     // One validator moves to an IPv6 address, and announces it to the others.
     chain.stop(3).await;
     let moved = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, free(1)[0].port()));
-    (chain.configs[3].raw.listen, chain.configs[3].raw.advertise) = (moved, Some(moved.into()));
+    chain.configs[3].raw.listen = moved;
+    chain.configs[3].raw.advertise = Some(moved.into());
     chain.start(3);
     chain
         .wait(0, "it is reached again", |s| s.connected == 4)
@@ -486,7 +484,8 @@ async fn four_validators_agree_and_come_back() {
     };
     let all: Vec<MovedValidator> = (0..4).map(moved).collect();
     for (config, address) in chain.configs.iter_mut().zip(&addresses) {
-        (config.raw.listen, config.raw.advertise) = (*address, Some((*address).into()));
+        config.raw.listen = *address;
+        config.raw.advertise = Some((*address).into());
         config.raw.moved = all.clone();
     }
     (0..4).for_each(|i| chain.start(i));
@@ -507,7 +506,8 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
         ..ArchiveRuleEntry::default()
     };
     let mut chain = Chain::with(4, |file| {
-        (file.parameters.checkpoint_interval, file.archive) = (2, ArchiveEntry::Store(rule));
+        file.parameters.checkpoint_interval = 2;
+        file.archive = ArchiveEntry::Store(rule);
     });
     let added = chain.add();
     chain.allow(added);
@@ -550,10 +550,8 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
         snapshots > 0,
         "it begins with the state of others, whose epoch consensus knows no more"
     );
-    let (key, address) = (
-        KeyFile::load(&chain.configs[added].raw.key).unwrap(),
-        chain.configs[added].raw.listen.to_string(),
-    );
+    let key = KeyFile::load(&chain.configs[added].raw.key).unwrap();
+    let address = chain.configs[added].raw.listen.to_string();
     let ready = council::Ready::sign(
         &chain.genesis.id(),
         Epoch(EPOCHS),

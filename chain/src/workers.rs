@@ -156,7 +156,8 @@ mod tests {
 
     #[tokio::test]
     async fn any_amount_of_work_is_done_by_the_same_few_threads() {
-        let (pool, mut all) = (Arc::new(WorkerPool::new("test", 2)), JoinSet::new());
+        let pool = Arc::new(WorkerPool::new("test", 2));
+        let mut all = JoinSet::new();
         for _ in 0..500 {
             let pool = pool.clone();
             all.spawn(async move { pool.run(|| std::thread::current().id()).await.unwrap() });
@@ -173,11 +174,9 @@ mod tests {
 
     #[tokio::test]
     async fn cancelled_jobs_still_count_against_their_share() {
-        let (pool, greedy, mut ends) = (
-            WorkerPool::new("test", 2),
-            Share::new_for_peer(),
-            Vec::new(),
-        );
+        let pool = WorkerPool::new("test", 2);
+        let greedy = Share::new_for_peer();
+        let mut ends = Vec::new();
         for _ in 0..5 {
             let (end, ended) = channel::<()>();
             ends.push(end);

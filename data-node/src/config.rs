@@ -176,14 +176,17 @@ impl RawConfig {
         }
         for (i, disk) in self.disks.iter().enumerate() {
             if disk.max_bytes < MIN_DISK_BYTES {
-                let (name, bytes) = (&disk.name, disk.max_bytes);
-                let (bytes, least) = (show_bytes(bytes), show_bytes(MIN_DISK_BYTES));
+                let name = &disk.name;
+                let bytes = disk.max_bytes;
+                let bytes = show_bytes(bytes);
+                let least = show_bytes(MIN_DISK_BYTES);
                 return Err(format!(
                     "disk {name} has `max_bytes` {bytes}; the minimum is {least}"
                 ));
             }
             if !is_weight(disk.weight) {
-                let (name, weight) = (&disk.name, disk.weight);
+                let name = &disk.name;
+                let weight = disk.weight;
                 return Err(format!(
                     "disk {name} has `weight` {weight}; it must be between 1 and {MAX_WEIGHT}. To empty a \
                      disk, use `wmall disk drain`"

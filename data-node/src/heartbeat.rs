@@ -140,7 +140,8 @@ impl HeartbeatLoop {
         disks
             .iter()
             .for_each(|d| d.set_walking(feed_epoch == UNKNOWN_EPOCH));
-        let (walk, start) = (None, map.get().topology.version);
+        let walk = None;
+        let start = map.get().topology.version;
         let gauges = disks.iter().map(|_| Gauge::default()).collect();
         Self {
             config,
@@ -171,8 +172,10 @@ impl HeartbeatLoop {
     /// or if this release does not support the cluster's feature level.
     pub(crate) async fn run(mut self, shutdown: Shutdown) -> Option<RpcError> {
         let _frame = Frame::enter("heartbeats");
-        let (mut registered, mut waits) = (false, false);
-        let (begun, mut started) = (Instant::now(), false);
+        let mut registered = false;
+        let mut waits = false;
+        let begun = Instant::now();
+        let mut started = false;
         while !shutdown.is_requested() {
             supervisor::alive();
             let step = if registered {
@@ -395,7 +398,8 @@ impl HeartbeatLoop {
             FeedPage::Behind { position } => {
                 // Keep following the feed from `position` during the scan. Otherwise a long scan could end at
                 // a position that the leader has already pruned.
-                (self.feed, self.feed_epoch) = (position, feed_epoch);
+                self.feed = position;
+                self.feed_epoch = feed_epoch;
                 self.walk = Some(Walk {
                     all: true,
                     disk: 0,
@@ -480,7 +484,8 @@ impl HeartbeatLoop {
         for disk in self.disks.iter() {
             disk.follow(items.clone(), (!is_walking).then_some((position, epoch)));
         }
-        (self.feed, self.feed_epoch) = (position, epoch);
+        self.feed = position;
+        self.feed_epoch = epoch;
     }
 
     /// Reconciles the next page of the current scan with the metadata nodes. Returns true if the scan is not
@@ -547,10 +552,8 @@ impl HeartbeatLoop {
                     .await?;
                 disk.loss_reported();
             }
-            let (corrupt, doubted) = (
-                disk.take_corrupt(REPORT_PAGE),
-                disk.take_doubted(REPORT_PAGE),
-            );
+            let corrupt = disk.take_corrupt(REPORT_PAGE);
+            let doubted = disk.take_doubted(REPORT_PAGE);
             let asked = disk.take_asked();
             if !(corrupt.is_empty() && asked.is_empty() && doubted.is_empty()) {
                 let chunks = corrupt

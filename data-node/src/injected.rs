@@ -43,11 +43,9 @@ pub(crate) fn active() -> InjectedFaults {
 pub(crate) fn heartbeats(mut disks: Vec<DiskHeartbeat>) -> Vec<DiskHeartbeat> {
     if active().full {
         disks.iter_mut().for_each(|heartbeat| {
-            (
-                heartbeat.used_bytes,
-                heartbeat.dead_bytes,
-                heartbeat.writable,
-            ) = (u64::MAX, u64::MAX, false);
+            heartbeat.used_bytes = u64::MAX;
+            heartbeat.dead_bytes = u64::MAX;
+            heartbeat.writable = false;
         });
     }
     disks

@@ -111,7 +111,8 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         metrics: BackfillMetrics::new(&metrics)?,
     };
     wmall_runtime::files::show_limit(&metrics, file_limit)?;
-    let (scrub_load, scrub_metrics) = (load.clone(), ScrubMetrics::new(&metrics)?);
+    let scrub_load = load.clone();
+    let scrub_metrics = ScrubMetrics::new(&metrics)?;
     let activity = ActivityMetrics::new(&metrics, &filler.metrics, &scrub_metrics)?;
     let calls = metrics.calls(&Vec::from_iter(
         CallKind::EVERY.iter().map(|kind| kind.as_str()),
@@ -208,7 +209,8 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
             )
         })
         .ok();
-    let (mut disks, mut failed) = (Vec::new(), None);
+    let mut disks = Vec::new();
+    let mut failed = None;
     for disk in &config.raw.disks {
         match DiskStore::open(disk, cluster) {
             Ok(store) => {
@@ -279,10 +281,8 @@ pub(crate) fn load_identity(config: &Config) -> Result<Identity, RunError> {
     let identity = Identity::load(&config.raw.identity_dir)?;
     let peer = identity.peer();
     if peer.role != Role::Data || peer.node != config.raw.name {
-        let (found, expected) = (
-            format!("{} {}", peer.role, peer.node),
-            config.raw.name.to_string(),
-        );
+        let found = format!("{} {}", peer.role, peer.node);
+        let expected = config.raw.name.to_string();
         return Err(RunError::WrongIdentity { found, expected });
     }
     identity.check_key()?;

@@ -51,7 +51,8 @@ impl PutHandler {
         map: Arc<TopologyCache>,
         disks: Arc<Vec<Arc<DiskStore>>>,
     ) -> Self {
-        let (room, relay_room) = (IntakeRoom::of_users(), IntakeRoom::of_relays());
+        let room = IntakeRoom::of_users();
+        let relay_room = IntakeRoom::of_relays();
         let asking = tokio::sync::Mutex::new(());
         Self {
             endpoint,
@@ -138,10 +139,8 @@ impl PutHandler {
             let reason = "a claim must name a shard in an erasure-coded pool, and only there";
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
-        let (disk, header) = (
-            self.admit(row, &request)?,
-            header_of(&request, request.shard),
-        );
+        let disk = self.admit(row, &request)?;
+        let header = header_of(&request, request.shard);
         let missing = || {
             RpcError::not_found(format!(
                 "intact piece of chunk {} on this node",
@@ -314,7 +313,8 @@ async fn receive(
 ) -> Result<Received, RpcError> {
     let _frame = Frame::enter("receiving");
     let mut hasher = PartHasher::default();
-    let (mut crc, mut held) = (0, None::<Bytes>);
+    let mut crc = 0;
+    let mut held = None::<Bytes>;
     let receiving = read_body(body, request.length as usize, berth, |part: &Bytes| {
         hasher.update(part);
         crc = crc32c::crc32c_append(crc, part);
@@ -342,7 +342,9 @@ async fn read_body(
     berth: &PutReservation,
     mut each: impl FnMut(&Bytes) + Send,
 ) -> Result<Vec<Bytes>, RpcError> {
-    let (mut parts, mut received, mut room) = (Vec::new(), 0, 0);
+    let mut parts = Vec::new();
+    let mut received = 0;
+    let mut room = 0;
     loop {
         if received == room && room < length {
             room = length.min(room + STEP);
@@ -544,7 +546,8 @@ mod tests {
     async fn verified_shard_replaces_staged_but_not_committed_shard() {
         let folder = tempfile::tempdir().unwrap();
         Superblock::format(folder.path()).unwrap();
-        let (name, path) = ("d1".parse().unwrap(), folder.path().to_path_buf());
+        let name = "d1".parse().unwrap();
+        let path = folder.path().to_path_buf();
         let config = DiskConfig {
             name,
             path,

@@ -101,7 +101,9 @@ impl Relays {
     }
 
     fn spawn(&mut self, target: Target, relayed: PutRequest) {
-        let (slot, endpoint, room) = (relayed.slot, self.endpoint.clone(), self.room.clone());
+        let slot = relayed.slot;
+        let endpoint = self.endpoint.clone();
+        let room = self.room.clone();
         let (parts, queue) = mpsc::unbounded_channel::<Bytes>();
         self.allowance = self.allowance.max(endpoint.allowance([&target]));
         let relaying = async move {

@@ -115,7 +115,8 @@ impl IntakeRoom {
             first: 0,
             reserve: 0,
         };
-        let (announced, arrived) = (Room::new(announced), Room::new(ARRIVED));
+        let announced = Room::new(announced);
+        let arrived = Room::new(ARRIVED);
         Arc::new(Self {
             announced,
             most_announced,
@@ -161,16 +162,16 @@ impl IntakeRoom {
             RpcError::new(ErrorCode::Busy, reason)
                 .hint("send fewer chunks concurrently, and try again")
         };
-        let (_announced, arrived) = (
-            announced.ok_or_else(busy)?,
-            self.arrived.place(holder.clone(), false),
-        );
+        let _announced = announced.ok_or_else(busy)?;
+        let arrived = self.arrived.place(holder.clone(), false);
         let mut queue = self.queue();
         let number = queue.next;
         queue.next += 1;
         queue.growing.insert(number, holder.clone());
         drop(queue);
-        let (room, holder, begun) = (self.clone(), holder.clone(), Instant::now());
+        let room = self.clone();
+        let holder = holder.clone();
+        let begun = Instant::now();
         let waited_ms = AtomicU64::new(0);
         Ok(Arc::new(PutReservation {
             room,
@@ -197,7 +198,8 @@ impl PutReservation {
         if more == 0 || self.arrived.grow(more).is_ok() {
             return;
         }
-        let (_waiting, since) = (Waiting::new(self), Instant::now());
+        let _waiting = Waiting::new(self);
+        let since = Instant::now();
         self.room.relays.share(self.wait_for(more)).await;
         self.waited_ms
             .fetch_add(since.elapsed().as_millis() as u64, Ordering::Relaxed);
@@ -316,7 +318,8 @@ mod tests {
     #[tokio::test]
     async fn lengths_that_are_only_announced_keep_nobody_out() {
         let room = IntakeRoom::of_users();
-        let (byzantine, other) = (holder("liar"), holder("other"));
+        let byzantine = holder("liar");
+        let other = holder("other");
         let mut berths = Vec::new();
         for _ in 0..2 {
             berths.push(room.begin(&byzantine, 16 * MIB).await.unwrap());
@@ -339,9 +342,11 @@ mod tests {
     async fn puts_that_wait_for_each_other_end_one_after_the_other() {
         let room = IntakeRoom::of_users();
         let mut running = tokio::task::JoinSet::new();
-        let (all, barrier) = (8, Arc::new(tokio::sync::Barrier::new(8)));
+        let all = 8;
+        let barrier = Arc::new(tokio::sync::Barrier::new(8));
         for n in 0..all {
-            let (room, barrier) = (room.clone(), barrier.clone());
+            let room = room.clone();
+            let barrier = barrier.clone();
             running.spawn(async move {
                 let berth = room
                     .begin(&holder(&format!("user-{n}")), 16 * MIB)

@@ -393,7 +393,8 @@ impl Handler for Service {
             body,
             replier,
         } = call;
-        let (kind, started) = (request.kind(), Instant::now());
+        let kind = request.kind();
+        let started = Instant::now();
         // Relayed puts count as client activity. Reads by other data nodes (backfill) and requests from
         // metadata nodes do not.
         if !matches!(peer.role, Role::Data | Role::Metadata)

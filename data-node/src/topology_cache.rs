@@ -41,7 +41,8 @@ impl TopologyCache {
             suspects: Arc::default(),
             encoded: Arc::default(),
         };
-        let (known, level) = (RwLock::new(known), Mutex::new(CapacityLevel::Safe));
+        let known = RwLock::new(known);
+        let level = Mutex::new(CapacityLevel::Safe);
         Self {
             known,
             doubted: AtomicBool::new(true),
@@ -118,7 +119,8 @@ impl TopologyCache {
             && (topology.version > known.topology.version || self.doubted.load(Ordering::Acquire))
         {
             self.doubted.store(false, Ordering::Release);
-            (known.topology, known.encoded) = (Arc::new(topology), Arc::default());
+            known.topology = Arc::new(topology);
+            known.encoded = Arc::default();
         }
         if let Some(suspects) = reply.suspects {
             known.suspects = Arc::new(suspects.into_iter().collect());

@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn the_newest_good_map_of_this_cluster_is_taken() {
-        let (a, b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let a = tempfile::tempdir().unwrap();
+        let b = tempfile::tempdir().unwrap();
         let folders = || [a.path(), b.path()].into_iter();
         let cluster = ClusterId([7; 16]);
         let map = |version| Topology {

@@ -158,11 +158,14 @@ pub(crate) async fn run(
     let every = Duration::from_millis(config.every_ms.max(1000));
     let every_ms = every.as_millis() as u64;
     watch.begin(every_ms);
-    let (mut tried, mut failed) = (Instant::now(), false);
-    let (mut last, mut next) = (None, Instant::now());
+    let mut tried = Instant::now();
+    let mut failed = false;
+    let mut last = None;
+    let mut next = Instant::now();
     loop {
         tokio::time::sleep(POLL_INTERVAL.min(every)).await;
-        let (folder, own) = (config.dir.clone(), member.clone());
+        let folder = config.dir.clone();
+        let own = member.clone();
         let looking = wmall_tasks::blocking(move || newest_of(&folder, &own));
         let newest = looking
             .await
@@ -187,8 +190,11 @@ pub(crate) async fn run(
         if !is_due || clock.is_pending() {
             continue;
         }
-        let (config, member) = (config.clone(), member.clone());
-        let (state, snapshots, now_ms) = (state.clone(), snapshots.clone(), clock.now_ms());
+        let config = config.clone();
+        let member = member.clone();
+        let state = state.clone();
+        let snapshots = snapshots.clone();
+        let now_ms = clock.now_ms();
         let task = wmall_traces::task("backup", None, None);
         let writing =
             move || task.in_scope(|| backup_once(&config, &member, (&state, &snapshots), now_ms));
@@ -196,7 +202,8 @@ pub(crate) async fn run(
         let written = written
             .map_err(|e| e.to_string())
             .and_then(|w| w.map_err(|e| shown(&e)));
-        (tried, failed) = (Instant::now(), written.is_err());
+        tried = Instant::now();
+        failed = written.is_err();
         match &written {
             Ok(path) => tracing::info!(
                 name: "a_backup_was_written",
@@ -222,7 +229,9 @@ async fn read_back(
     snapshots: &Arc<SnapshotFolder>,
     watch: &BackupWatch,
 ) -> Option<PathBuf> {
-    let (folder, member, snapshots) = (folder.to_path_buf(), member.to_string(), snapshots.clone());
+    let folder = folder.to_path_buf();
+    let member = member.to_string();
+    let snapshots = snapshots.clone();
     let reading = wmall_tasks::blocking(move || {
         let files = own_files(&folder, &member).ok()?;
         let next = files
@@ -282,7 +291,8 @@ fn newest_of(folder: &Path, member: &str) -> std::io::Result<Option<u64>> {
 fn named(file: &Path) -> Option<(u64, &str)> {
     // Member names may contain dashes too.
     let mut parts = file.file_stem()?.to_str()?.splitn(3, '-');
-    let (at, _, member) = (parts.next()?, parts.next()?, parts.next()?);
+    let at = parts.next()?;
+    let member = parts.nth(1)?;
     Some((at.parse().ok()?, member))
 }
 
@@ -342,7 +352,8 @@ fn backup_once(
 
 /// Copies a file, and syncs the copy.
 fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
-    let (mut from, mut to) = (File::open(from)?, File::create(to)?);
+    let mut from = File::open(from)?;
+    let mut to = File::create(to)?;
     std::io::copy(&mut from, &mut to)?;
     to.sync_all()
 }

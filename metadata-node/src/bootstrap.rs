@@ -44,7 +44,8 @@ fn judge(
     let mut lives = BTreeMap::new();
     for (name, (incarnation, known)) in answers {
         if let Some(known) = known {
-            let (id, by) = (born.id, name.to_string());
+            let id = born.id;
+            let by = name.to_string();
             return match known.members.iter().find(|(member, _)| *member == id) {
                 Some((_, life)) if *life == born.incarnation => Ok(Verdict::Follow),
                 Some(_) => Err(NotAMember::Replaced { id, by }),

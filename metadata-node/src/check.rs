@@ -55,10 +55,8 @@ pub(crate) fn load_born(config: &Config) -> Result<Option<Born>, RunError> {
 pub(crate) fn check_identity(config: &Config, identity: &Identity) -> Result<(), RunError> {
     let peer = identity.peer();
     if peer.role != Role::Metadata || peer.node != config.raw.name {
-        let (found, expected) = (
-            format!("{} {}", peer.role, peer.node),
-            config.raw.name.to_string(),
-        );
+        let found = format!("{} {}", peer.role, peer.node);
+        let expected = config.raw.name.to_string();
         return Err(RunError::WrongIdentity { found, expected });
     }
     Ok(identity.check_key()?)

@@ -351,19 +351,19 @@ impl RawConfig {
             ("user_certificate_life", self.user_certificate_ms),
         ] {
             if !(MIN_VALIDITY_MS..=LONGEST_LIFE_MS).contains(&ms) {
-                let (least, most) = (show_ms(MIN_VALIDITY_MS), show_ms(LONGEST_LIFE_MS));
+                let least = show_ms(MIN_VALIDITY_MS);
+                let most = show_ms(LONGEST_LIFE_MS);
                 return Err(format!("`{what}` must be between {least} and {most}"));
             }
         }
         self.dashboard
             .as_ref()
             .map_or(Ok(()), DashboardConfig::check)?;
-        let (id, address) = (
-            own.id,
-            self.advertise
-                .clone()
-                .unwrap_or_else(|| own.address.clone()),
-        );
+        let id = own.id;
+        let address = self
+            .advertise
+            .clone()
+            .unwrap_or_else(|| own.address.clone());
         check_dialled("advertise", &address)?;
         let seeds = self.seeds.iter().map(|seed| &seed.address);
         for other in self.members.iter().map(|m| &m.address).chain(seeds) {

@@ -38,7 +38,8 @@ pub(crate) async fn watch_data(
 ) {
     let ballast = Arc::new(ballast);
     loop {
-        let (folder, ballast) = (folder.clone(), ballast.clone());
+        let folder = folder.clone();
+        let ballast = ballast.clone();
         let looking = move || {
             if !ballast.relieve() {
                 ballast.restore();

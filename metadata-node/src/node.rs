@@ -210,7 +210,9 @@ async fn open_storage(
         .log_id
         .filter(|applied| applied.index > log.last())
     {
-        let (last, acknowledged, by) = (log.last(), applied.index, "its own state database".into());
+        let last = log.last();
+        let acknowledged = applied.index;
+        let by = "its own state database".into();
         return Err(NotAMember::RolledBack {
             last,
             acknowledged,

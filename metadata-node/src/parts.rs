@@ -238,7 +238,8 @@ impl Parts {
             snapshots,
             state,
         } = self.storage.clone();
-        let (raft, raw) = (&self.raft, &self.config.raw);
+        let raft = &self.raft;
+        let raw = &self.config.raw;
         let mut tasks = vec![
             wmall_tasks::spawn(watch_leadership(raft.clone(), self.liveness.clone())),
             wmall_tasks::spawn(crate::raft::trigger_snapshots(
@@ -266,7 +267,8 @@ impl Parts {
                 self.endpoint.clone(),
             )),
         ];
-        let (folder, volumes) = (raw.data_dir.clone(), self.volumes.clone());
+        let folder = raw.data_dir.clone();
+        let volumes = self.volumes.clone();
         tasks.push(wmall_tasks::spawn(free_space::watch_data(
             folder,
             raw.volume,
@@ -274,8 +276,10 @@ impl Parts {
             volumes.clone(),
         )));
         if let Some(backups) = raw.backup.clone() {
-            let (name, written) = (raw.name.to_string(), (state, snapshots));
-            let (clock, watch) = (self.clock.clone(), self.backups.clone());
+            let name = raw.name.to_string();
+            let written = (state, snapshots);
+            let clock = self.clock.clone();
+            let watch = self.backups.clone();
             tasks.push(wmall_tasks::spawn(backup::run(
                 backups.clone(),
                 name,
@@ -373,7 +377,8 @@ impl Parts {
         let calls = metrics.calls(&Vec::from_iter(
             CallKind::EVERY.iter().map(|kind| kind.as_str()),
         ))?;
-        let (proposer, backups) = (self.proposer.clone(), self.backups.clone());
+        let proposer = self.proposer.clone();
+        let backups = self.backups.clone();
         let ops = MetadataOps::new(
             self.insight(),
             endpoint.clone(),

@@ -95,7 +95,8 @@ impl Survivor {
     /// Returns this node's entry in the last membership, with its currently configured address. Fails if the
     /// node is not a member or is already the only voter.
     fn alone(&self) -> Result<Member, RecoverError> {
-        let (id, name) = (self.config.id, self.config.raw.name.as_str());
+        let id = self.config.id;
+        let name = self.config.raw.name.as_str();
         let Some(own) = self.membership.get_node(&id).filter(|own| own.name == name) else {
             let known = self
                 .standing

@@ -345,7 +345,8 @@ impl StatusSource {
         plan: &CapacityPlan,
         now: Instant,
     ) -> Result<PlannedCapacity, RpcError> {
-        let (topology, (_, counters)) = (self.state.topology(), self.state.counters());
+        let topology = self.state.topology();
+        let (_, counters) = self.state.counters();
         let space = Space::now(&topology, &counters, &self.liveness, now).changed(plan)?;
         let capacity = wmall_placement::capacity(&space.disks, &space.pools);
         let forecast = space.forecast(
@@ -475,10 +476,8 @@ impl StatusSource {
         now: Instant,
     ) -> NodeStatus {
         let (state, silent, heard) = self.liveness.of(&node.name, now);
-        let (returns, facts) = (
-            self.liveness.returns(&node.name, now),
-            self.liveness.facts(&node.name),
-        );
+        let returns = self.liveness.returns(&node.name, now);
+        let facts = self.liveness.facts(&node.name);
         let disks = topology
             .disks
             .values()

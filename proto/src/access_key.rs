@@ -176,8 +176,9 @@ mod tests {
                 .collect()
         };
         for (of_key, of_user) in (0..32).flat_map(|key| (0..32).map(move |user| (key, user))) {
-            let (id, user, of_user): (_, _, Vec<Scope>) =
-                (KeyId([0; 9]), "u".parse().unwrap(), subset(of_user));
+            let id = KeyId([0; 9]);
+            let user = "u".parse().unwrap();
+            let of_user: Vec<Scope> = subset(of_user);
             let key = AccessKey {
                 id,
                 user,

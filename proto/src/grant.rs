@@ -179,7 +179,8 @@ mod tests {
             role,
             name: name.parse().unwrap(),
         };
-        let (key, alice) = (GrantKey::derive(&[1; 32], 7), actor(Role::Client, "alice"));
+        let key = GrantKey::derive(&[1; 32], 7);
+        let alice = actor(Role::Client, "alice");
         let chunks = [ChunkId([2; 32]), ChunkId([3; 32])];
         let pass = key
             .grant(&alice, FileId([4; 32]), &chunks, 1000)

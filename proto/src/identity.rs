@@ -289,10 +289,8 @@ mod tests {
 
     #[test]
     fn a_scope_allows_what_it_says_and_less() {
-        let (blocks, other) = (
-            BucketName::new("blocks").unwrap(),
-            BucketName::new("other").unwrap(),
-        );
+        let blocks = BucketName::new("blocks").unwrap();
+        let other = BucketName::new("other").unwrap();
         let write = scope("blocks:write");
         assert!(
             write.allows(Some(&blocks), Access::Read) && write.allows(Some(&blocks), Access::Write)

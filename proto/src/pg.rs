@@ -41,7 +41,8 @@ impl PgId {
     /// Returns the smallest and largest chunk id in the placement group, both inclusive.
     pub fn range(self, bits: u8) -> (ChunkId, ChunkId) {
         let bits = u32::from(bits.min(MAX_PG_BITS));
-        let (mut low, mut high) = ([0u8; 32], [0xffu8; 32]);
+        let mut low = [0u8; 32];
+        let mut high = [0xffu8; 32];
         if bits > 0 {
             let first = self.0 << (32 - bits);
             low[..4].copy_from_slice(&first.to_be_bytes());
@@ -89,7 +90,8 @@ pub struct Source {
 impl PgRow {
     /// Creates a replica set at version 1, with all slots clean.
     pub fn new(slots: Vec<DiskId>) -> Self {
-        let (dirty_at, sources) = (vec![None; slots.len()], vec![Vec::new(); slots.len()]);
+        let dirty_at = vec![None; slots.len()];
+        let sources = vec![Vec::new(); slots.len()];
         Self {
             version: 1,
             slots,

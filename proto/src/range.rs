@@ -28,7 +28,8 @@ impl Range {
     /// Splits the range into [`PARTS`] equal parts by the first 64 bits of the ids. A range that is too
     /// narrow to split is returned whole.
     pub fn cut(&self) -> Vec<Self> {
-        let (low, high) = (head(&self.low), head(&self.high));
+        let low = head(&self.low);
+        let high = head(&self.high);
         // Ids are hashes, so 64 bits are enough to split by. A range that is equal in them is not worth
         // splitting.
         let width = (high - low) / u64::from(PARTS);

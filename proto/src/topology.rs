@@ -230,8 +230,10 @@ impl Topology {
             revoked,
         }) = changes.rest
         {
-            (self.disks, self.nodes) = (disks, nodes);
-            (self.members, self.revoked) = (members, revoked);
+            self.disks = disks;
+            self.nodes = nodes;
+            self.members = members;
+            self.revoked = revoked;
         }
         self.version = changes.version;
         true

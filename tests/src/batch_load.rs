@@ -27,10 +27,8 @@ pub struct BatchLoad {
 impl BatchLoad {
     /// Starts uploading files whose names and contents are unique to `round`.
     pub fn start(cluster: &Cluster, bucket: &str, round: u64) -> Self {
-        let (runtime, config) = (
-            Runtime::new().unwrap(),
-            ClientConfig::load(Path::new(&cluster.config())).unwrap(),
-        );
+        let runtime = Runtime::new().unwrap();
+        let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
         let file = |n| {
             (
                 bucket.parse().unwrap(),
@@ -72,10 +70,8 @@ impl BatchLoad {
     /// or absent. Returns the number of acknowledged files.
     pub fn check(self) -> u64 {
         self.runtime.block_on(async {
-            let (results, client) = (
-                self.results.await.unwrap(),
-                Client::connect(&self.config).await.unwrap(),
-            );
+            let results = self.results.await.unwrap();
+            let client = Client::connect(&self.config).await.unwrap();
             let sources = self
                 .files
                 .iter()

@@ -48,7 +48,8 @@ impl Bridge {
         this.add_addresses("ip", &bridge, 1);
         must(&format!("ip link set {bridge} up"));
         for machine in 1..=machines {
-            let (space, cable) = (this.space(machine), this.cable(machine));
+            let space = this.space(machine);
+            let cable = this.cable(machine);
             must(&format!("ip netns add {space}"));
             must(&format!(
                 "ip link add {cable} type veth peer name eth0 netns {space}"

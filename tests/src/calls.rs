@@ -35,11 +35,11 @@ fn release() -> Release {
 
 /// Returns one minimal request of every kind, with IDs stamped `now_ms`.
 pub fn one_of_each(now_ms: u64) -> Vec<Request> {
-    let (pool, chunk, disk) = (PoolId(1), ChunkId([0; 32]), DiskId(1));
-    let (request, name) = (
-        RequestId::new(now_ms, [9; 10]),
-        NodeName::new("nobody").unwrap(),
-    );
+    let pool = PoolId(1);
+    let chunk = ChunkId([0; 32]);
+    let disk = DiskId(1);
+    let request = RequestId::new(now_ms, [9; 10]);
+    let name = NodeName::new("nobody").unwrap();
     let commit = CommitRequest::Part {
         upload: UploadId([0; 16]),
         pool,
@@ -239,8 +239,10 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
 
 /// Returns one minimal response of every kind.
 pub fn an_answer_of_each() -> Vec<Response> {
-    let (pool, chunk, disk, incarnation) =
-        (PoolId(1), ChunkId([1; 32]), DiskId(1), Incarnation([9; 16]));
+    let pool = PoolId(1);
+    let chunk = ChunkId([1; 32]);
+    let disk = DiskId(1);
+    let incarnation = Incarnation([9; 16]);
     let topology = || TopologyReply {
         topology: None,
         suspects: None,

@@ -50,10 +50,8 @@ impl<'a> ChainUsers<'a> {
 
     /// Submits a transaction without waiting for it to be ordered.
     pub fn submit(&self) {
-        let (key, until) = (
-            KeyFile::generate().unwrap(),
-            wmall_runtime::clock::now_ms() + 600_000,
-        );
+        let key = KeyFile::generate().unwrap();
+        let until = wmall_runtime::clock::now_ms() + 600_000;
         let unsigned = Unsigned::new(&self.client.genesis().id(), key.account(), 0, until, body());
         self.cluster
             .observe(|observer| observer.watch_transaction(unsigned.id().into()));

@@ -40,7 +40,8 @@ impl Collector {
         let kept = spans.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming() {
-                let (stream, kept) = (stream.unwrap(), kept.clone());
+                let stream = stream.unwrap();
+                let kept = kept.clone();
                 // A truncated request is ignored: it means that its sender was killed at the end of the test.
                 std::thread::spawn(move || while answer(&stream, &kept).is_some() {});
             }
@@ -61,7 +62,8 @@ impl Collector {
 
 /// Handles one request on a connection. Returns `None` once the connection is closed.
 fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
-    let (mut reader, mut length) = (BufReader::new(stream), 0);
+    let mut reader = BufReader::new(stream);
+    let mut length = 0;
     loop {
         let mut line = String::new();
         if reader.read_line(&mut line).ok()? == 0 {
@@ -106,7 +108,8 @@ fn read(body: &Value) -> Vec<Span> {
             let [begun, ended] =
                 ["startTimeUnixNano", "endTimeUnixNano"].map(|field| number(&span[field]));
             let nanos = ended.saturating_sub(begun);
-            let (process, service) = (attribute("service.instance.id"), attribute("service.name"));
+            let process = attribute("service.instance.id");
+            let service = attribute("service.name");
             all.push(Span {
                 trace,
                 id,

@@ -72,7 +72,8 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     cluster.run(&["bucket", "create", "small"]);
     let mut world: BTreeMap<u64, Possible> = (0..NAMES).map(|n| (n, vec![None])).collect();
-    let (mut rng, mut tally) = (Rng(seed), Tally::default());
+    let mut rng = Rng(seed);
+    let mut tally = Tally::default();
     // A busy machine writes less per round, so it may need extra rounds before a segment is compacted.
     let is_compacted = || {
         cluster
@@ -206,7 +207,8 @@ fn check_get(output: &Output, out: &str, possible: &Possible) {
 
 /// Reads an object's current value, and asserts that it is one of the possible ones.
 fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
-    let (config, out) = (cluster.config(), cluster.path("observed"));
+    let config = cluster.config();
+    let out = cluster.path("observed");
     let output = wmall(&[
         "--config",
         &config,

@@ -32,13 +32,13 @@ pub struct Flood {
 impl Flood {
     /// Starts flooding the given UDP and TCP addresses.
     pub fn start(udp: Vec<SocketAddr>, tcp: Vec<SocketAddr>) -> Self {
-        let (stop, sent) = (
-            Arc::new(AtomicBool::new(false)),
-            Arc::new(AtomicU64::new(0)),
-        );
-        let (flag, ports) = (stop.clone(), udp.clone());
+        let stop = Arc::new(AtomicBool::new(false));
+        let sent = Arc::new(AtomicU64::new(0));
+        let flag = stop.clone();
+        let ports = udp.clone();
         let handshakes = std::thread::spawn(move || shake_hands(&ports, &flag));
-        let (flag, count) = (stop.clone(), sent.clone());
+        let flag = stop.clone();
+        let count = sent.clone();
         let datagrams = std::thread::spawn(move || send_datagrams(&udp, &flag, &count));
         let flag = stop.clone();
         let connections = std::thread::spawn(move || hold_connections(&tcp, &flag));

@@ -173,7 +173,8 @@ mod tests {
     #[test]
     fn long_histories_are_decided() {
         // Sequential operations on a register, with overlapping time intervals.
-        let (mut state, mut operations) = (None, Vec::new());
+        let mut state = None;
+        let mut operations = Vec::new();
         for i in 0..400u64 {
             let ask = match i % 5 {
                 0 | 3 => Ask::Put(i),

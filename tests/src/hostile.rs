@@ -34,7 +34,8 @@ pub struct Held {
 
 impl Held {
     fn of(endpoints: Vec<Endpoint>) -> Self {
-        let (tasks, connections) = (JoinSet::new(), Vec::new());
+        let tasks = JoinSet::new();
+        let connections = Vec::new();
         let answered = Arc::new([AtomicU64::new(0), AtomicU64::new(0)]);
         Self {
             _tasks: tasks,
@@ -75,7 +76,8 @@ impl Hostile {
                 endpoints.push(endpoint);
             }
             if n < dials {
-                let (endpoint, target) = (self.endpoint(), target.clone());
+                let endpoint = self.endpoint();
+                let target = target.clone();
                 dialling.spawn(async move {
                     let asked = MetadataRequest::GetTopology { known: u64::MAX }.into();
                     endpoint
@@ -196,9 +198,11 @@ impl Hostile {
         disk: DiskId,
         times: usize,
     ) -> usize {
-        let (endpoint, mut calls) = (self.endpoint(), JoinSet::new());
+        let endpoint = self.endpoint();
+        let mut calls = JoinSet::new();
         for n in 0..times {
-            let (endpoint, target) = (endpoint.clone(), target.clone());
+            let endpoint = endpoint.clone();
+            let target = target.clone();
             let check = DataRequest::CheckPiece(CheckRequest {
                 pool,
                 chunk,
@@ -220,11 +224,10 @@ impl Hostile {
     pub fn flood(&self, targets: &[Target], request: &Request, tasks: usize) -> Held {
         let mut held = Held::of(vec![self.endpoint()]);
         for n in 0..tasks {
-            let (endpoint, target) = (
-                held._endpoints[0].clone(),
-                targets[n % targets.len()].clone(),
-            );
-            let (answered, asked) = (held.answered.clone(), request.clone());
+            let endpoint = held._endpoints[0].clone();
+            let target = targets[n % targets.len()].clone();
+            let answered = held.answered.clone();
+            let asked = request.clone();
             held._tasks.spawn(async move {
                 loop {
                     let answer = endpoint.call(&target, &asked, PATIENCE).await;

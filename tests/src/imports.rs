@@ -44,7 +44,8 @@ pub fn graph(folder: &Path) -> Graph {
 
 fn read(folder: &Path, at: &mut Vec<String>, sources: &mut BTreeMap<String, String>) {
     for entry in std::fs::read_dir(folder).unwrap().map(Result::unwrap) {
-        let (path, name) = (entry.path(), entry.file_name().into_string().unwrap());
+        let path = entry.path();
+        let name = entry.file_name().into_string().unwrap();
         if path.is_dir() {
             if name != "tests" && name != "bin" {
                 at.push(name);
@@ -89,7 +90,9 @@ fn spread(tree: &str) -> Vec<String> {
         ];
     };
     let inside = inside.trim_end().strip_suffix('}').unwrap_or(inside);
-    let (mut depth, mut start, mut all) = (0, 0, Vec::new());
+    let mut depth = 0;
+    let mut start = 0;
+    let mut all = Vec::new();
     for (at, c) in inside.char_indices().chain([(inside.len(), ',')]) {
         match c {
             '{' => depth += 1,
@@ -111,7 +114,8 @@ fn spread(tree: &str) -> Vec<String> {
 }
 
 fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
-    let (mut all, mut rest) = (Vec::new(), String::new());
+    let mut all = Vec::new();
+    let mut rest = String::new();
     for statement in text.split_inclusive(';') {
         let start = statement.rfind("use ").filter(|at| {
             let line = statement[..*at]
@@ -210,7 +214,8 @@ fn home(
 /// Returns each group of modules that import each other, directly or indirectly.
 pub fn circles(graph: &Graph) -> Vec<BTreeSet<String>> {
     let reached = |from: &String| {
-        let (mut seen, mut todo) = (BTreeSet::new(), vec![from.clone()]);
+        let mut seen = BTreeSet::new();
+        let mut todo = vec![from.clone()];
         while let Some(module) = todo.pop() {
             for to in graph.get(&module).into_iter().flatten() {
                 if seen.insert(to.clone()) {

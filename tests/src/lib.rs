@@ -149,7 +149,8 @@ impl Cluster {
         scopes
             .iter()
             .for_each(|scope| create.extend(["--scope", scope]));
-        let (token, dir) = (self.run(&create), self.path(name));
+        let token = self.run(&create);
+        let dir = self.path(name);
         let joined = wmall(&[
             "user",
             "init",

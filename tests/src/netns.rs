@@ -40,7 +40,8 @@ pub enum Cut {
 impl Namespaces {
     /// Creates the network and the cluster, starts all nodes, and creates a `3x` pool.
     pub fn up() -> Self {
-        let (folder, bridge) = (tempfile::tempdir().unwrap(), Bridge::up(MEMBERS));
+        let folder = tempfile::tempdir().unwrap();
+        let bridge = Bridge::up(MEMBERS);
         let mut cluster = Self {
             folder,
             bridge,
@@ -219,10 +220,8 @@ impl Namespaces {
         let members = config["members"].as_array_mut().unwrap().iter_mut();
         let mut members = members.filter_map(toml::Value::as_table_mut);
         let own = members.find(|m| m["name"].as_str() == Some(name)).unwrap();
-        let (old, address) = (
-            own["id"].as_integer().unwrap(),
-            own["address"].as_str().unwrap().to_string(),
-        );
+        let old = own["id"].as_integer().unwrap();
+        let address = own["address"].as_str().unwrap().to_string();
         self.last_id += 1;
         let id = self.last_id.to_string();
         own.insert("id".into(), (self.last_id as i64).into());

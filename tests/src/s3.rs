@@ -78,7 +78,8 @@ impl Reply {
 
     /// Returns the content of every XML element with this name.
     pub fn all(&self, element: &str) -> Vec<String> {
-        let (open, close) = (format!("<{element}>"), format!("</{element}>"));
+        let open = format!("<{element}>");
+        let close = format!("</{element}>");
         self.text()
             .split(&open)
             .skip(1)

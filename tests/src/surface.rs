@@ -34,12 +34,11 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
     }) {
         return;
     }
-    let (mut own, mut subcommands) = (Lines::new(), Vec::new());
+    let mut own = Lines::new();
+    let mut subcommands = Vec::new();
     for line in help.lines().skip_while(|line| !line.starts_with("Usage:")) {
-        let (indent, mut words) = (
-            line.len() - line.trim_start().len(),
-            line.split_whitespace(),
-        );
+        let indent = line.len() - line.trim_start().len();
+        let mut words = line.split_whitespace();
         if indent <= 6 && line.trim_start().starts_with('-') {
             own.extend(
                 words

@@ -53,7 +53,8 @@ fn grades(counted: &Counted) -> BTreeMap<&'static str, u64> {
 /// Waits until status and metrics match what is on these nodes' disks, recounting on each poll.
 fn agree(cluster: &Cluster, nodes: &[&'static str]) {
     wait_until("status and metrics agree with the disks", LONG, || {
-        let (counted, status) = (count(cluster, nodes), cluster.json(&["status"]));
+        let counted = count(cluster, nodes);
+        let status = cluster.json(&["status"]);
         let by_node = counted.iter().all(|(node, (keys, bytes))| {
             let disk = disk(&status, node, "disk-1");
             let told = [

@@ -93,7 +93,8 @@ impl Named {
     fn join(&mut self, name: &'static str) {
         let made = self.command(&["node", "token", "create", "--role", "data"]);
         let home = self.net().join("nodes").join(name).display().to_string();
-        let (listen, advertise) = (format!("[::]:{PORT}"), format!("{name}.wmall.test:{PORT}"));
+        let listen = format!("[::]:{PORT}");
+        let advertise = format!("{name}.wmall.test:{PORT}");
         let init = [
             "data-node",
             "init",
@@ -312,7 +313,8 @@ impl Named {
 
     /// Puts a file with `--ack all` and reads it back.
     fn works(&self, seed: u64) {
-        let (file, content) = (self.folder.path().join("in"), bytes(seed, 300_000));
+        let file = self.folder.path().join("in");
+        let content = bytes(seed, 300_000);
         std::fs::write(&file, &content).unwrap();
         let cid = self.command(&["put", "--ack", "all", &file.display().to_string()]);
         let out = self.folder.path().join("out").display().to_string();
@@ -385,10 +387,8 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     cluster.works(5);
     // The names no longer resolve.
     std::fs::write(cluster.folder.path().join("hosts"), "127.0.0.1 localhost\n").unwrap();
-    let (config, begun) = (
-        cluster.net().join("client.toml").display().to_string(),
-        Instant::now(),
-    );
+    let config = cluster.net().join("client.toml").display().to_string();
+    let begun = Instant::now();
     let lost = cluster.run(&["--config", &config, "-q", "--timeout", "5s", "status"]);
     let told = String::from_utf8_lossy(&lost.stderr).into_owned();
     assert_eq!(lost.status.code(), Some(69), "{told}");

@@ -33,7 +33,8 @@ const PROOFS: usize = 100;
 
 /// Starts a cluster with three replicas and three metadata nodes, so that any one node may fail.
 fn up(bound: &str, snapshot: u64) -> Cluster {
-    let (segment, snapshot) = (SEGMENT.to_string(), snapshot.to_string());
+    let segment = SEGMENT.to_string();
+    let snapshot = snapshot.to_string();
     let chain = [
         "--validators",
         "4",
@@ -85,10 +86,8 @@ fn files(cluster: &Cluster, bucket: &str, kind: Kind) -> Vec<ArchiveName> {
 
 /// Returns the validator whose turn it is to write the next archive file.
 fn next_writer(cluster: &Cluster) -> String {
-    let (now, interval) = (
-        status(cluster),
-        wmall_ledger::Parameters::default().checkpoint_interval,
-    );
+    let now = status(cluster);
+    let interval = wmall_ledger::Parameters::default().checkpoint_interval;
     let first = Sequence(now["persisted_height"].as_u64().unwrap() + 1);
     let is_next =
         |v: &&Value| turn_delay_ms(first, v["seat"].as_u64().unwrap() as u16, 4, interval) == 0;
@@ -154,7 +153,8 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     .map(Result::unwrap);
     // Archiving continues after killing the next segment's writer, a data node and the metadata leader.
     let (old, old_at) = grow_to(&cluster, SEGMENT);
-    let (leader, writer) = (cluster.leader(), next_writer(&cluster));
+    let leader = cluster.leader();
+    let writer = next_writer(&cluster);
     for node in [&writer, "data-1", &leader] {
         cluster.devnet("kill", node, &[]);
     }
@@ -409,7 +409,8 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         assert!(!of_it || (0..ends.len()).all(|at| !proves(&genesis, &bytes, &flipped(&ends, at))));
     }
     // A trusted checkpoint that was saved much earlier is still part of the chain.
-    let (end, trust) = (at.to_string(), cluster.path("trust"));
+    let end = at.to_string();
+    let trust = cluster.path("trust");
     assert_eq!(
         cluster.json(&["chain", "audit", "--to", &end, "--trust", &trust])["blocks"],
         at
@@ -423,7 +424,8 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         let Some(transaction) = block["transactions"][0].as_str() else {
             continue;
         };
-        let (height, folder) = (at.to_string(), export(&cluster, at));
+        let height = at.to_string();
+        let folder = export(&cluster, at);
         let verify = [
             "chain",
             "verify",
@@ -507,10 +509,8 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
         .for_each(|v| cluster.devnet("start", v, &[]));
     let users = ChainUsers::of(&cluster);
     users.fill_until_the_chain_waits();
-    let (stands_at, persisted) = (
-        height(&cluster, "height"),
-        height(&cluster, "persisted_height"),
-    );
+    let stands_at = height(&cluster, "height");
+    let persisted = height(&cluster, "persisted_height");
     assert!(
         persisted > 0 && stands_at == persisted + BOUND,
         "{stands_at}, archived up to {persisted}"
@@ -642,7 +642,8 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
         "create",
         wmall_archive::short_bucket(&id).unwrap().as_str(),
     ]);
-    let (data, store) = (cluster.path("other-data"), cluster.config());
+    let data = cluster.path("other-data");
+    let store = cluster.config();
     let validator = Beside::like(
         &home.join("validator.toml"),
         &home.join("other.toml"),

@@ -113,7 +113,8 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
 
     cluster.run(&["upgrade", "finalize"]);
     let singles = || ["commit", "put", "read", "read_piece"].map(|call| cluster.calls(call));
-    let (client, before) = (connect(&cluster.config()).await, singles());
+    let client = connect(&cluster.config()).await;
+    let before = singles();
     round_trip(&client, "b/new-", 100..1100).await;
     for (after, before) in singles().into_iter().zip(before) {
         assert!(
@@ -243,14 +244,19 @@ impl Raw {
     }
 
     fn put(&self, content: &[u8]) -> PutRequest {
-        let (topology, chunk, pool) = (self.client.topology(), ChunkId::of(content), PoolId(1));
+        let topology = self.client.topology();
+        let chunk = ChunkId::of(content);
+        let pool = PoolId(1);
         let (_, row) = topology.row_of(pool, &chunk).unwrap();
         let slot = row
             .slots
             .iter()
             .position(|disk| topology.node_of(*disk).unwrap().name == self.data.node);
-        let (upload, length) = (UploadId::new(now_ms(), [3; 10]), content.len() as u32);
-        let (row_version, slot, relay) = (row.version, slot.unwrap() as u8, vec![0, 1, 2, 2, 9]);
+        let upload = UploadId::new(now_ms(), [3; 10]);
+        let length = content.len() as u32;
+        let row_version = row.version;
+        let slot = slot.unwrap() as u8;
+        let relay = vec![0, 1, 2, 2, 9];
         PutRequest {
             upload,
             pool,
@@ -279,15 +285,11 @@ async fn nodes_check_every_item_and_every_limit() {
     cluster.run(&["bucket", "create", "b"]);
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
     let client = Client::connect(&config).await.unwrap();
-    let (member, node) = (
-        &config.metadata[0],
-        client.topology().nodes.values().next().unwrap().clone(),
-    );
+    let member = &config.metadata[0];
+    let node = client.topology().nodes.values().next().unwrap().clone();
     let endpoint = Endpoint::client(&Identity::load(&config.identity_dir).unwrap()).unwrap();
-    let (leader, data) = (
-        Target::metadata(&member.name, &member.address),
-        Target::data(&node.name, &node.address),
-    );
+    let leader = Target::metadata(&member.name, &member.address);
+    let data = Target::data(&node.name, &node.address);
     let raw = Raw {
         client,
         endpoint,
@@ -297,7 +299,8 @@ async fn nodes_check_every_item_and_every_limit() {
     chunks_are_checked(&raw).await;
     retried_writes_take_effect_once(&raw).await;
 
-    let (put, large) = (raw.put(b"x"), raw.put(&bytes(1, MAX_PIECE_BYTES)));
+    let put = raw.put(b"x");
+    let large = raw.put(&bytes(1, MAX_PIECE_BYTES));
     let read = ReadRequest {
         pool: put.pool,
         chunk: put.chunk,

@@ -67,7 +67,9 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "10s"], &chain].concat());
     cluster.run(&["bucket", "create", "ledger"]);
     let validator = cluster.user("validator", "v1", &["ledger:write"]);
-    let (mut seed, mut seen, mut files) = (0, vec![], vec![]);
+    let mut seed = 0;
+    let mut seen = vec![];
+    let mut files = vec![];
     let mut put = |config: &str, name: &str| {
         seed += 1;
         let path = cluster.write("in", &bytes(seed, FILE));

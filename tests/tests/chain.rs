@@ -114,7 +114,8 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
         };
         let client = ChainClient::new(&alone, LONG).unwrap();
         chains.push(runtime.block_on(async {
-            let (client, mut blocks) = (client.any().await.unwrap(), Vec::new());
+            let client = client.any().await.unwrap();
+            let mut blocks = Vec::new();
             while (blocks.len() as u64) < height {
                 blocks.extend(client.blocks(blocks.len() as u64 + 1, 100).await.unwrap());
             }
@@ -172,10 +173,8 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
         .unwrap()
         .chain
         .unwrap();
-    let (hasty, key) = (
-        ChainClient::new(&config, Duration::from_secs(3)).unwrap(),
-        KeyFile::generate().unwrap(),
-    );
+    let hasty = ChainClient::new(&config, Duration::from_secs(3)).unwrap();
+    let key = KeyFile::generate().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -275,10 +274,8 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
         is_active(v) && v["epoch"] == 1
     });
     // Rolled back to an older data directory: its peers hold votes of its own that it has no record of.
-    let (folder, older) = (
-        home(&cluster, victim).join("data"),
-        home(&cluster, victim).join("older"),
-    );
+    let folder = home(&cluster, victim).join("data");
+    let older = home(&cluster, victim).join("older");
     cluster.devnet("stop", victim, &[]);
     copy(&folder, &older);
     cluster.devnet("start", victim, &[]);
@@ -480,10 +477,8 @@ fn the_council_replaces_a_machine_under_load() {
         "--set",
         "max_batch_bytes=4MiB",
     ]);
-    let (ready, key) = (
-        cluster.path("ready"),
-        home.join("validator.key").display().to_string(),
-    );
+    let ready = cluster.path("ready");
+    let key = home.join("validator.key").display().to_string();
     cluster.run(&[
         "chain",
         "ready",
@@ -522,10 +517,8 @@ fn the_council_replaces_a_machine_under_load() {
         validators: config.validators[..1].to_vec(),
         ..config
     };
-    let (by_the_old_one, key) = (
-        ChainClient::new(&first, LONG).unwrap(),
-        KeyFile::generate().unwrap(),
-    );
+    let by_the_old_one = ChainClient::new(&first, LONG).unwrap();
+    let key = KeyFile::generate().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -645,11 +638,9 @@ fn users_transfer_record_and_read_by_commands() {
             .contains("(scheduled transfers)")
     );
     // A key exported with a passphrase imports as the same key.
-    let (copy, back, phrase) = (
-        cluster.path("copy"),
-        cluster.path("back"),
-        cluster.write("phrase", b"horse\n"),
-    );
+    let copy = cluster.path("copy");
+    let back = cluster.path("back");
+    let phrase = cluster.write("phrase", b"horse\n");
     let sealed = ["--passphrase-file", &phrase];
     cluster.run(&[&["chain", "key", "export", &other, &copy], &sealed[..]].concat());
     let imported = cluster.json(&[&["chain", "key", "import", &copy, &back], &sealed[..]].concat());
@@ -707,10 +698,8 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
         .chain
         .unwrap();
     config.validators = vec![config.validators[1].clone()];
-    let (alone, key) = (
-        ChainClient::new(&config, LONG).unwrap(),
-        KeyFile::generate().unwrap(),
-    );
+    let alone = ChainClient::new(&config, LONG).unwrap();
+    let key = KeyFile::generate().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -756,10 +745,8 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
         .join("snapshots")
         .display()
         .to_string();
-    let (old, new) = (
-        cluster.folder().join("genesis").display().to_string(),
-        cluster.path("genesis-2"),
-    );
+    let old = cluster.folder().join("genesis").display().to_string();
+    let new = cluster.path("genesis-2");
     let key = KeyFile::load(Path::new(council)).unwrap();
     let genesis = ["chain", "genesis"];
     let succeed = [
@@ -778,10 +765,8 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
     ]
     .concat());
     for member in 1..=4 {
-        let (key, address) = (
-            cluster.path(&format!("member-{member}")),
-            format!("127.0.0.1:{member}"),
-        );
+        let key = cluster.path(&format!("member-{member}"));
+        let address = format!("127.0.0.1:{member}");
         run(&["chain", "key", "new", &key]);
         run(&[
             &genesis[..],

@@ -376,10 +376,8 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
     wait_named(cluster, &leader, '+');
     // Over two thirds of the validity period have passed, which triggers renewal. The rest exceeds the
     // leader's skew.
-    let (net, identity) = (
-        cluster.folder().display().to_string(),
-        cluster.path("carol/identity"),
-    );
+    let net = cluster.folder().display().to_string();
+    let identity = cluster.path("carol/identity");
     let issue = [
         "cluster", "issue", "--dir", &net, "--role", "client", "--name", "carol", "--out",
         &identity,

@@ -185,7 +185,8 @@ fn make_trash(cluster: &Cluster, rounds: usize) {
         let bucket = BucketName::new("many").unwrap();
         let mut tasks = tokio::task::JoinSet::new();
         for task in 0..16 {
-            let (store, bucket) = (store.clone(), bucket.clone());
+            let store = store.clone();
+            let bucket = bucket.clone();
             tasks.spawn(async move {
                 for _ in 0..rounds / 16 {
                     let name = ObjectName::new(format!("--help{task}")).unwrap();
@@ -252,7 +253,8 @@ fn listings_reach_their_end(cluster: &Cluster) {
     let (first, said) = page(&["--limit", "1010"]);
     assert!(first == removed[..1010]);
     let last = &removed[1009];
-    let (name, version) = (last["name"].as_str().unwrap(), last["version"].to_string());
+    let name = last["name"].as_str().unwrap();
+    let version = last["version"].to_string();
     assert!(
         said.contains(&format!("--after \"{name}\" --former {version}")),
         "{said}"

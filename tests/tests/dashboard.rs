@@ -267,10 +267,8 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
         )
         .output()
         .expect("no node; `make test-tools` installs it");
-    let (stdout, stderr) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stdout}{stderr}");
     print!("{stderr}");
 }

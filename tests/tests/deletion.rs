@@ -40,7 +40,8 @@ fn pieces(status: &Value) -> Vec<u64> {
 fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     let cluster = quick();
     cluster.run(&["bucket", "create", "b"]);
-    let (one, two) = (bytes(1, 3_000_000), bytes(2, 3_000_000));
+    let one = bytes(1, 3_000_000);
+    let two = bytes(2, 3_000_000);
     let file = cluster.write("one", &one);
     let cid = cluster.put(&file, &["b/one", "--chunk-size", "1M", "--ack", "all"]);
     let file = cluster.write("two", &two);

@@ -67,7 +67,8 @@ fn cluster() -> Cluster {
 #[ignore = "test-all"]
 fn directories_are_copied_compared_and_removed() {
     let cluster = cluster();
-    let (source, copy) = (cluster.path("source"), cluster.path("copy"));
+    let source = cluster.path("source");
+    let copy = cluster.path("copy");
     (0..1100).for_each(|n| write(&source, &format!("many/{}/{n}", n % 3), &bytes(n + 1, 100)));
     for name in ["a/b", "a.txt", "a0", "é ü/-x", ".hidden", &"n".repeat(255)] {
         write(&source, name, name.as_bytes());
@@ -174,7 +175,8 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
             change("upload", "large")
         ])
     );
-    let (puts, reads) = (cluster.calls("put"), cluster.calls("read_piece"));
+    let puts = cluster.calls("put");
+    let reads = cluster.calls("read_piece");
     assert_eq!(
         counts(&cluster.json(&["sync", source, "b/t/", "--delete"])),
         [3, 5, 1, 0, 0]
@@ -248,11 +250,9 @@ fn delete_spares_what_it_cannot_see(cluster: &Cluster, source: &str) {
 }
 
 fn names_stay_inside_the_target(cluster: &Cluster) {
-    let (file, outside, target) = (
-        cluster.write("evil", b"evil"),
-        cluster.path("jail"),
-        cluster.path("jail/a/target"),
-    );
+    let file = cluster.write("evil", b"evil");
+    let outside = cluster.path("jail");
+    let target = cluster.path("jail/a/target");
     write(&outside, "victim", b"safe");
     fs::create_dir_all(&target).unwrap();
     symlink(&outside, format!("{target}/dir-link")).unwrap();
@@ -337,7 +337,8 @@ fn bad_files_fail_alone(cluster: &Cluster) {
 #[test]
 #[ignore = "test-all"]
 fn watch_follows_a_directory_and_never_stores_a_torn_file() {
-    let (cluster, stop) = (cluster(), AtomicBool::new(false));
+    let cluster = cluster();
+    let stop = AtomicBool::new(false);
     let source = cluster.path("node");
     let files = [("small", 64 << 10), ("large", 2 * MIB)];
     files
@@ -453,10 +454,8 @@ fn interrupted_transfers_continue_with_what_is_missing() {
     }
     cluster.put(&file, &["b/large", "--chunk-size", "1M"]);
 
-    let (out, part) = (
-        cluster.path("out/large"),
-        cluster.path("out/.large.wmall-part"),
-    );
+    let out = cluster.path("out/large");
+    let part = cluster.path("out/.large.wmall-part");
     fs::create_dir(cluster.path("out")).unwrap();
     let data = ["data-1", "data-2", "data-3"];
     data.iter()

@@ -35,10 +35,8 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
     // The disk's file system is not mounted, so its mount point is an empty directory.
     cluster.devnet("stop", "data-1", &[]);
     let config = cluster.node_config("data-1").display().to_string();
-    let (disk, aside) = (
-        cluster.disk("data-1"),
-        cluster.disk("data-1").with_extension("aside"),
-    );
+    let disk = cluster.disk("data-1");
+    let aside = cluster.disk("data-1").with_extension("aside");
     fs::rename(&disk, &aside).unwrap();
     fs::create_dir(&disk).unwrap();
     for verb in ["run", "init"] {

@@ -47,7 +47,8 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
     let stop = AtomicBool::new(false);
     let served = std::thread::scope(|scope| {
         let clients = [1, 2, 3].map(|client| {
-            let (cluster, stop) = (&cluster, &stop);
+            let cluster = &cluster;
+            let stop = &stop;
             scope.spawn(move || serve(cluster, client, stop))
         });
         cluster.run(&["node", "drain", "data-4", "--wait", "5min"]);

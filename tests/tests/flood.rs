@@ -32,7 +32,8 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
         .collect();
     let tcp = before.iter().filter_map(|n| address(n, "ops")).collect();
     let memory: Vec<u64> = before.iter().map(resident_kib).collect();
-    let (flood, begun) = (Flood::start(udp, tcp), Instant::now());
+    let flood = Flood::start(udp, tcp);
+    let begun = Instant::now();
     wait_until("the flood has begun", Duration::from_secs(10), || {
         flood.sent() > 1000
     });

@@ -87,10 +87,8 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
 
 fn sealed() -> Vec<Vec<u8>> {
     use wmall_client::{Keyring, ReaderId, ReaderKey, SealKeys};
-    let (reader, signer) = (
-        ReaderKey::generate(),
-        wmall_chain_api::KeyFile::of_seed([1; 32]),
-    );
+    let reader = ReaderKey::generate();
+    let signer = wmall_chain_api::KeyFile::of_seed([1; 32]);
     vec![
         SealKeys::new([[1; 32]]).seal(b"content").unwrap(),
         Keyring::write(("bucket", 1), vec![reader.id()], &7u8, &signer).unwrap(),
@@ -105,13 +103,11 @@ fn sealed() -> Vec<Vec<u8>> {
 fn zero_knowledge() -> Vec<Vec<u8>> {
     use wmall_chain_runtime::{credentials, shielded};
     use wmall_proofs::{amount, credential};
-    let (owner, opening) = (
-        wmall_ledger::AccountId([1; 32]),
-        amount::Opening {
-            units: 5,
-            seed: [1; 32],
-        },
-    );
+    let owner = wmall_ledger::AccountId([1; 32]);
+    let opening = amount::Opening {
+        units: 5,
+        seed: [1; 32],
+    };
     let moved = shielded::Move {
         asset: wmall_ledger::AssetId(0),
         spend: Vec::new(),
@@ -128,11 +124,10 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         reference: String::new(),
         proof: amount::prove(&[0; 32], &[opening], [0; 32]).unwrap(),
     };
-    let (issuer, (secret, request)) = (
-        credential::IssuerKey::of_seed(&[1; 32]).unwrap(),
-        credential::request().unwrap(),
-    );
-    let (issuer_key, messages) = (issuer.public(), vec![Vec::new()]);
+    let issuer = credential::IssuerKey::of_seed(&[1; 32]).unwrap();
+    let (secret, request) = credential::request().unwrap();
+    let issuer_key = issuer.public();
+    let messages = vec![Vec::new()];
     let signature = issuer.sign(&request, &[], &messages).unwrap();
     let held = credential::Credential {
         issuer_key: issuer.public(),
@@ -141,13 +136,11 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         signature,
         secret,
     };
-    let ((pseudonym, proof), purpose) = (
-        held.show(&[0; 32], &[], &[0]).unwrap(),
-        credentials::PurposeId {
-            owner,
-            name: "poll".into(),
-        },
-    );
+    let (pseudonym, proof) = held.show(&[0; 32], &[], &[0]).unwrap();
+    let purpose = credentials::PurposeId {
+        owner,
+        name: "poll".into(),
+    };
     let enrol = credentials::Enrol {
         purpose,
         issuer: owner,
@@ -166,7 +159,8 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
 /// Returns a genesis, and a transaction for each of its chain's modules.
 fn ledger() -> Vec<Vec<u8>> {
     let genesis = small_genesis();
-    let (sender, other) = (AccountId::of(&[1; 32]), AccountId::of(&[2; 32]));
+    let sender = AccountId::of(&[1; 32]);
+    let other = AccountId::of(&[2; 32]);
     let transfer = assets::Act::Transfer {
         asset: AssetId(0),
         outputs: vec![(other, 5), (sender, 1)],
@@ -264,7 +258,8 @@ fn consensus() -> Vec<Vec<u8>> {
         let mut rng = Rng::new(seed);
         let mut bytes = Vec::new();
         for _ in 0..40 {
-            let (around, view) = (rng.roll(4), rng.roll(3));
+            let around = rng.roll(4);
+            let view = rng.roll(3);
             let from = rng.roll(4) as u8;
             let message = Any {
                 chain: &chain,

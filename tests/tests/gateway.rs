@@ -109,7 +109,8 @@ fn objects_keep_their_bytes_headers_and_cid() {
     );
     assert!(s3.call("HEAD /blocks/sdk").header("etag").ends_with("-1\""));
     // A short range is read by leaves, also across the boundary of two chunks.
-    let (first, last) = (4 * MIB - 100, 4 * MIB + 100);
+    let first = 4 * MIB - 100;
+    let last = 4 * MIB + 100;
     let whole_reads = data_calls(&cluster, "read_piece");
     let range = s3
         .send(
@@ -210,10 +211,8 @@ fn exactly_one_of_a_hundred_conditional_writers_wins() {
             99,
             "{statuses:?}"
         );
-        let (winner, got) = (
-            statuses.iter().position(|status| *status == 200).unwrap(),
-            gateways[0].call("GET /blocks/lock"),
-        );
+        let winner = statuses.iter().position(|status| *status == 200).unwrap();
+        let got = gateways[0].call("GET /blocks/lock");
         assert_eq!(got.text(), format!("{round}/{winner}"));
         got.header("etag").to_string()
     };
@@ -227,10 +226,8 @@ fn any_gateway_continues_a_multipart_upload() {
     let (cluster, first) = small_cluster();
     let second = S3::of(&cluster, "gateway-2");
     for (seed, part_bytes) in [(1, 8 * MIB), (2, 5 * MIB)] {
-        let (content, upload) = (
-            bytes(seed, 17 * MIB),
-            first.begin_multipart("/blocks/large"),
-        );
+        let content = bytes(seed, 17 * MIB);
+        let upload = first.begin_multipart("/blocks/large");
         let put = |(part, n): (&[u8], usize)| {
             [&first, &second][n % 2]
                 .put(&format!("{upload}&partNumber={n}"), part)
@@ -270,7 +267,8 @@ fn any_gateway_continues_a_multipart_upload() {
         );
     }
     cluster.run(&["bucket", "create", "quota", "--max-bytes", "1M"]);
-    let (upload, half) = (first.begin_multipart("/quota/x"), vec![1; 600_000]);
+    let upload = first.begin_multipart("/quota/x");
+    let half = vec![1; 600_000];
     first.put(&format!("{upload}&partNumber=1"), &half);
     first
         .send("PUT /quota/y", &[], &half)

@@ -33,10 +33,8 @@ struct Caller {
 impl Caller {
     async fn of(config: &str) -> Self {
         let config = ClientConfig::load(Path::new(config)).unwrap();
-        let (identity, member) = (
-            Identity::load(&config.identity_dir).unwrap(),
-            &config.metadata[0],
-        );
+        let identity = Identity::load(&config.identity_dir).unwrap();
+        let member = &config.metadata[0];
         Self {
             client: Client::connect(&config).await.unwrap(),
             endpoint: Endpoint::client(&identity).unwrap(),
@@ -88,10 +86,8 @@ impl Caller {
         chunk: ChunkId,
         pass: Option<Pass>,
     ) -> Vec<Result<(), ErrorCode>> {
-        let (disk, mut results) = (
-            self.client.topology().row_of(POOL, &chunk).unwrap().1.slots[0],
-            Vec::new(),
-        );
+        let disk = self.client.topology().row_of(POOL, &chunk).unwrap().1.slots[0];
+        let mut results = Vec::new();
         let read = ReadRequest {
             pool: POOL,
             chunk,
@@ -198,11 +194,9 @@ async fn knowing_chunk_ids_gives_no_access(
     alice: &Caller,
     (file, content): (&Manifest, &[u8]),
 ) {
-    let (chunk, length, upload) = (
-        file.chunks()[0],
-        content.len() as u32,
-        UploadId::new(now_ms(), [1; 10]),
-    );
+    let chunk = file.chunks()[0];
+    let length = content.len() as u32;
+    let upload = UploadId::new(now_ms(), [1; 10]);
     let row_version = mallory
         .client
         .topology()
@@ -288,14 +282,13 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     let alice = Caller::user(&cluster, "alice", "ours:write").await;
     let mallory = Caller::user(&cluster, "mallory", "theirs:admin").await;
     let content = bytes(1, 300_000);
-    let ((file, _), (other, _)) = (
-        alice.put(("ours", "a"), &content, 1 << 20).await,
-        alice.put(("ours", "b"), b"other", 1 << 20).await,
-    );
-    let (chunk, grant) = (file.chunks()[0], |file: &Manifest| Query::Grant {
+    let (file, _) = alice.put(("ours", "a"), &content, 1 << 20).await;
+    let (other, _) = alice.put(("ours", "b"), b"other", 1 << 20).await;
+    let chunk = file.chunks()[0];
+    let grant = |file: &Manifest| Query::Grant {
         file: file.id(),
         first: 0,
-    });
+    };
     let pass = alice.pass(grant(&file)).await.unwrap();
     assert_eq!(alice.try_every_call(chunk, Some(pass)).await, [Ok(()); 5]);
 
@@ -428,7 +421,8 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
         }
     }
     cluster.devnet("start", "metadata-2", &[]);
-    let (config, out) = (cluster.path("alice/client.toml"), cluster.path("out"));
+    let config = cluster.path("alice/client.toml");
+    let out = cluster.path("out");
     let get = [
         "--config",
         &config,
@@ -453,10 +447,8 @@ fn a_gateway_reads_by_id_only_what_the_key_may_read() {
         cluster.run(&["user", "set", user, scope]);
         S3::of(&cluster, "gateway-1").with_new_key(&cluster, &["--user", user])
     };
-    let (alice, mallory) = (
-        key_of("alice", "ours:read"),
-        key_of("mallory", "theirs:admin"),
-    );
+    let alice = key_of("alice", "ours:read");
+    let mallory = key_of("mallory", "theirs:admin");
     assert_eq!(alice.call(&path).is(200).body.len(), 48 << 20);
     mallory.call(&path).fails(403, "AccessDenied");
 

@@ -69,10 +69,8 @@ fn broken_promises_are_named_until_they_hold_again() {
     let mut files = cluster.put_files(1..3, 1 << 20, &["--chunk-size", "64K"]);
     wait_until("it is healthy", LONG, || is_healthy(&cluster));
     // Copy the disk of data-3, to roll it back later while keeping its start counter.
-    let (disk, before) = (
-        cluster.disk("data-3"),
-        PathBuf::from(cluster.path("before")),
-    );
+    let disk = cluster.disk("data-3");
+    let before = PathBuf::from(cluster.path("before"));
     cluster.devnet("stop", "data-3", &[]);
     copy(&disk, &before);
     cluster.devnet("start", "data-3", &[]);

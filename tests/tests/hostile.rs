@@ -79,10 +79,8 @@ fn nobody_pays_for_a_hostile_neighbour() {
     // Make the cluster map several MiB large, and add an erasure-coded pool.
     cluster.run(&["pool", "create", "wide", "--scheme", "3x", "--pgs", "16384"]);
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
-    let (config, config_hostile) = (
-        user(&cluster, "honest", &["*:write"]),
-        user(&cluster, "hostile", &[]),
-    );
+    let config = user(&cluster, "honest", &["*:write"]);
+    let config_hostile = user(&cluster, "hostile", &[]);
     let member = &config.metadata[0];
     let leader = Target::metadata(&member.name, &member.address);
     let runtime = Runtime::new().unwrap();

@@ -142,10 +142,8 @@ fn a_token_lets_one_node_in_once() {
     assert_eq!(damaged.exit, 2, "{}", damaged.stderr);
     // A metadata node can join too, and receives the key for issuing certificates.
     let meta = token(&cluster, &["--role", "metadata"]);
-    let (dir, listen) = (
-        cluster.path("metadata-4"),
-        wmall_runtime::ports::free().unwrap().to_string(),
-    );
+    let dir = cluster.path("metadata-4");
+    let listen = wmall_runtime::ports::free().unwrap().to_string();
     let args = [
         "metadata-node",
         "init",
@@ -284,7 +282,8 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     // A new token for its name readmits it with its data.
     cluster.devnet("stop", "data-2", &[]);
     let back = token(&cluster, &["--role", "data", "--name", "data-2"]);
-    let (dir, node) = (cluster.path("fresh"), cluster.folder().join("nodes/data-2"));
+    let dir = cluster.path("fresh");
+    let node = cluster.folder().join("nodes/data-2");
     let port = wmall_runtime::ports::free().unwrap().to_string();
     let args = [
         "data-node",

@@ -108,7 +108,8 @@ fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
         ),
     ];
     for (node, good, bad) in cases {
-        let (path, role) = (cluster.node_config(node), wmall_tests::role_of(node));
+        let path = cluster.node_config(node);
+        let role = wmall_tests::role_of(node);
         let text = fs::read_to_string(&path).unwrap();
         stderr(wmall(&[
             "--config",
@@ -140,7 +141,8 @@ fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
 #[test]
 #[ignore = "test-all"]
 fn the_opentelemetry_variables_are_honoured() {
-    let (cluster, collector) = (small_cluster(), Collector::start());
+    let cluster = small_cluster();
+    let collector = Collector::start();
     let put = |variables: &[(&str, &str)]| {
         let mut command = Command::new(binary());
         command.args([

@@ -228,7 +228,8 @@ impl Subject {
     /// Returns the fault for a round. `PutBack` always comes after a `Killed`, which makes the copy.
     fn fault(&self, round: u64) -> Fault {
         use Fault::{Frozen, Killed, PutBack, Restored, Wiped};
-        let (members, alone) = (Fault::Cut(Cut::FromMembers), Fault::Cut(Cut::Alone));
+        let members = Fault::Cut(Cut::FromMembers);
+        let alone = Fault::Cut(Cut::Alone);
         match self {
             Self::Devnet(_) => {
                 [Killed, PutBack, Restored, Frozen, Killed, PutBack, Wiped][round as usize % 7]
@@ -412,10 +413,8 @@ impl Subject {
 
     /// Waits until the metadata's new incarnation has started and accepts puts.
     fn wait_until_it_takes_files(&self) {
-        let (config, file) = (
-            self.config().display().to_string(),
-            self.config().with_file_name("probe"),
-        );
+        let config = self.config().display().to_string();
+        let file = self.config().with_file_name("probe");
         std::fs::write(&file, "probe").unwrap();
         let put = [
             "--config",
@@ -508,7 +507,8 @@ impl Subject {
         let member = self
             .copied()
             .expect("a folder was copied in a round before");
-        let (data, said) = (self.data_of(&member), self.said(&member).len());
+        let data = self.data_of(&member);
+        let said = self.said(&member).len();
         self.kill(&member);
         std::fs::remove_dir_all(&data).unwrap();
         copy_folder(&self.copy_of(&member), &data);
@@ -577,9 +577,12 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
     let mut config = ClientConfig::load(&subject.config()).unwrap();
     config.timeout_ms = 2_500;
     let bucket = BucketName::new("b").unwrap();
-    let (mut answered, mut unanswered) = (0, 0);
+    let mut answered = 0;
+    let mut unanswered = 0;
     for round in 0..runs {
-        let (log, start, pause) = (Log::default(), Instant::now(), Arc::new(Pause::default()));
+        let log = Log::default();
+        let start = Instant::now();
+        let pause = Arc::new(Pause::default());
         pause.goes_on.store(true, Ordering::Relaxed);
         let mut clients = JoinSet::new();
         let shared = Client::connect(&config).await.unwrap();
@@ -589,11 +592,9 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
             } else {
                 shared.clone()
             };
-            let (rng, next, seen) = (
-                round * CLIENTS + number,
-                round << 20,
-                vec![None; NAMES as usize],
-            );
+            let rng = round * CLIENTS + number;
+            let next = round << 20;
+            let seen = vec![None; NAMES as usize];
             let client = Caller {
                 store,
                 number,

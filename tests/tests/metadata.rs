@@ -33,7 +33,8 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
         "2s",
     ]);
     cluster.run(&["bucket", "create", "b"]);
-    let (before, after) = (bytes(1, 3_000_000), bytes(2, 2_000_000));
+    let before = bytes(1, 3_000_000);
+    let after = bytes(2, 2_000_000);
     let file = cluster.write("before", &before);
     let kept = cluster.put(&file, &["b/kept", "--chunk-size", "1M", "--ack", "all"]);
     let snapshot = cluster.path("meta.snap");
@@ -153,7 +154,8 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     cluster.devnet("stop", "metadata-1", &[]);
-    let (config, folder) = (config_of(&cluster, "metadata-1"), cluster.path("backups"));
+    let config = config_of(&cluster, "metadata-1");
+    let folder = cluster.path("backups");
     let text = std::fs::read_to_string(&config).unwrap();
     let backup = format!("{text}\n[backup]\ndir = \"{folder}\"\nevery = \"1s\"\nkeep = 2\n");
     std::fs::write(&config, backup).unwrap();

@@ -68,10 +68,8 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
     let cluster = new_cluster();
     let root = tempfile::tempdir().unwrap();
     unpack("format_1", root.path());
-    let (old, saved) = (
-        release_file("format_1/stand-in.sh").display().to_string(),
-        root.path().join("saved").display().to_string(),
-    );
+    let old = release_file("format_1/stand-in.sh").display().to_string();
+    let saved = root.path().join("saved").display().to_string();
     let migrate = ["migrate", "--old-binary", &old, "--old-config", &saved];
     let planned = cluster.json(&[&migrate[..], &["--dry-run"]].concat());
     assert_eq!(
@@ -96,7 +94,8 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
             .find(|path| fs::read(path).unwrap() == numbers(last))
             .unwrap()
     };
-    let (large, pinned) = (holding(30_000), holding(400));
+    let large = holding(30_000);
+    let pinned = holding(400);
     fs::write(large, numbers(29_999)).unwrap();
     cluster.fails(&migrate).expect(1, "migration_incomplete");
     assert!(!names(&cluster.json(&["ls", "plain"])).contains(&"chunks"));
@@ -139,10 +138,8 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
     let root = tempfile::tempdir().unwrap();
     unpack("format_1", root.path());
     let path = |name: &str| root.path().join(name).display().to_string();
-    let (metadata, data) = (
-        path("net/nodes/metadata-1/metadata-node.toml"),
-        path("net/nodes/data-1/data-node.toml"),
-    );
+    let metadata = path("net/nodes/metadata-1/metadata-node.toml");
+    let data = path("net/nodes/data-1/data-node.toml");
     for config in [&metadata, &data] {
         fs::write(
             config,
@@ -159,7 +156,8 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
             .map(hash)
             .collect::<Vec<_>>()
     };
-    let (before, snapshot) = (content(), path("saved/metadata.snap"));
+    let before = content();
+    let snapshot = path("saved/metadata.snap");
     let mut commands = vec![
         vec!["meta", "snapshot", "verify", &snapshot],
         vec!["-c", &metadata, "meta", "snapshot", "restore", &snapshot],

@@ -79,7 +79,8 @@ fn check_metrics(cluster: &Cluster) {
 /// Corrupts a backup, freezes a validator and skews a clock. Each raises a finding and an alert until
 /// resolved.
 fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheus) {
-    let (leader, backups) = (cluster.leader(), PathBuf::from(cluster.path("backups")));
+    let leader = cluster.leader();
+    let backups = PathBuf::from(cluster.path("backups"));
     cluster.reconfigure(&leader, |config| {
         let backup = wmall_tests::section(config, "backup");
         backup.insert("dir".into(), backups.display().to_string().into());
@@ -224,21 +225,17 @@ fn rules_fire_and_clear_and_are_explained() {
             .output();
         let output =
             output.unwrap_or_else(|_| panic!("no {program}; `make test-tools` installs it"));
-        let (stdout, stderr) = (
-            String::from_utf8_lossy(&output.stdout),
-            String::from_utf8_lossy(&output.stderr),
-        );
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
             output.status.success(),
             "{program} {arguments:?}: {stdout}{stderr}"
         );
     }
     let read = |path: &str| std::fs::read_to_string(rules().join(path)).unwrap();
-    let (rules, tests, docs) = (
-        read("wmall.rules.yml"),
-        read("wmall.test.yml") + &read("days.test.yml"),
-        read("../../docs/runbook.md"),
-    );
+    let rules = read("wmall.rules.yml");
+    let tests = read("wmall.test.yml") + &read("days.test.yml");
+    let docs = read("../../docs/runbook.md");
     for alert in rules
         .lines()
         .filter_map(|line| line.trim().strip_prefix("- alert: "))
@@ -319,10 +316,8 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
     socket.set_read_timeout(Some(LONG)).unwrap();
     let config = cluster.folder().join("nodes/data-1/data-node.toml");
     let log = folder.path().join("journal");
-    let (journal, stream) = (
-        std::fs::File::create(&log).unwrap(),
-        std::fs::metadata(&log).unwrap(),
-    );
+    let journal = std::fs::File::create(&log).unwrap();
+    let stream = std::fs::metadata(&log).unwrap();
     let mut node = Command::new(&program)
         .args([
             "--config",

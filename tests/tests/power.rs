@@ -85,7 +85,8 @@ fn write_until_it_fails(
             cold: number.is_multiple_of(3),
             ..Record::default()
         };
-        let (noted, powered) = (acknowledged.clone(), powered.clone());
+        let noted = acknowledged.clone();
+        let powered = powered.clone();
         let n = number;
         journal.append(vec![record], move |outcome| {
             if outcome.is_ok() && powered.load(Ordering::SeqCst) {
@@ -118,7 +119,8 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
         .ok()
         .and_then(|c| c.parse().ok())
         .unwrap_or(50u64);
-    let (mut first, mut total) = (0, 0);
+    let mut first = 0;
+    let mut total = 0;
     for cut in 0..cuts {
         let (journal, before) = open(&disk);
         // Start above every record number used so far.
@@ -158,7 +160,8 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
         .iter()
         .for_each(|node| cluster.devnet("stop", node, &[]));
     let disk = LoopDisk::new(1800);
-    let (there, here) = (cluster.folder().join("nodes"), disk.path().join("nodes"));
+    let there = cluster.folder().join("nodes");
+    let here = disk.path().join("nodes");
     assert!(
         std::process::Command::new("cp")
             .arg("-a")
@@ -251,7 +254,8 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
                 .all(|path| !here.join(path).exists())
         );
         // Add one put that is not interrupted.
-        let (name, content) = (format!("b/quiet-{cut}"), bytes(cut * 10 + 9, 300_000));
+        let name = format!("b/quiet-{cut}");
+        let content = bytes(cut * 10 + 9, 300_000);
         let file = cluster.write("quiet", &content);
         cluster.run(&[
             "--timeout",
@@ -302,13 +306,12 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     cluster.run(&["pool", "create", "two", "--scheme", "3x", "--pgs", "64"]);
     cluster.run(&["bucket", "create", "b", "--pool", "two", "--undelete", "0s"]);
     let second = |s: &serde_json::Value| s["nodes"][0]["disks"][1].clone();
-    let (mut stored, deadline) = (Vec::new(), Instant::now() + Duration::from_secs(120));
+    let mut stored = Vec::new();
+    let deadline = Instant::now() + Duration::from_secs(120);
     while second(&cluster.json(&["status"]))["writable"] == true {
         assert!(Instant::now() < deadline, "the disk does not fill");
-        let (name, content) = (
-            format!("b/{}", stored.len()),
-            bytes(stored.len() as u64, 12 << 20),
-        );
+        let name = format!("b/{}", stored.len());
+        let content = bytes(stored.len() as u64, 12 << 20);
         let file = cluster.write("in", &content);
         cluster.put(&file, &[&name, "--chunk-size", "1M"]);
         stored.push((name, content));
@@ -426,7 +429,8 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     const LONG: Duration = Duration::from_secs(30);
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b", "--undelete", "0s"]);
-    let (content, volume) = (bytes(1, 100_000), LoopDisk::new(500));
+    let content = bytes(1, 100_000);
+    let volume = LoopDisk::new(500);
     let file = cluster.write("in", &content);
     let put = |name: &str| cluster.run(&["put", &file, name]);
     ["b/kept", "b/first", "b/second", "b/third"]

@@ -110,7 +110,8 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     let fixture = fixture().await;
     let client = fixture.endpoint("identities/client");
     let content = b"some bytes of a block".repeat(100);
-    let (chunk, length) = (ChunkId::of(&content), content.len() as u32);
+    let chunk = ChunkId::of(&content);
+    let length = content.len() as u32;
     let (target, version) = fixture.primary(&chunk);
     let code = |answer: Result<Response, RpcError>| answer.map(|_| ()).map_err(|e| e.code);
     let stale = put(
@@ -276,7 +277,8 @@ async fn a_piece_is_asked_of_one_disk() {
 #[ignore = "test-all"]
 async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
     let fixture = fixture().await;
-    let (name, scheme) = ("rs".parse().unwrap(), "rs:2+1".parse().unwrap());
+    let name = "rs".parse().unwrap();
+    let scheme = "rs:2+1".parse().unwrap();
     fixture.store.create_pool(name, scheme, 0).await.unwrap();
     let content = b"a chunk of two halves and a sum.".repeat(64);
     let options = PutOptions {
@@ -378,7 +380,9 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
         panic!("it may ask for its own");
     };
     let close = |epoch| {
-        let (disk, receipts, clean) = (disk.id, vec![], vec![]);
+        let disk = disk.id;
+        let receipts = vec![];
+        let clean = vec![];
         Request::from(MetadataRequest::CloseTickets {
             disk,
             receipts,
@@ -404,7 +408,8 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
 fn the_bytes_of_calls_and_answers_stay_as_they_are() {
     let mut lines = String::new();
     for request in calls::one_of_each(1_700_000_000_000) {
-        let (bytes, kind) = (codec::encode(&request), request.kind());
+        let bytes = codec::encode(&request);
+        let kind = request.kind();
         assert_eq!(bytes[..4], (kind as u32).to_le_bytes(), "{request:?}");
         lines += &format!("call {} {}\n", kind.as_str(), to_hex(&bytes));
         assert_eq!(codec::decode::<Request>(&bytes), Ok(request));
@@ -509,10 +514,8 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
 async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() {
     let fixture = fixture().await;
     let root = fixture.cluster.layout().root().to_path_buf();
-    let (issuer, name) = (
-        Issuer::load(&root.join("ca")).unwrap(),
-        NodeName::new("hostile").unwrap(),
-    );
+    let issuer = Issuer::load(&root.join("ca")).unwrap();
+    let name = NodeName::new("hostile").unwrap();
     let folder = root.join("hostile");
     issuer
         .issue(&folder, Role::Data, &name, Duration::from_secs(600))

@@ -112,7 +112,8 @@ fn empty(folder: &Path) {
 
 /// Returns every file below a directory, with a hash of its content.
 fn all_of(folder: &Path) -> BTreeMap<PathBuf, blake3::Hash> {
-    let (mut files, mut folders) = (BTreeMap::new(), vec![folder.to_path_buf()]);
+    let mut files = BTreeMap::new();
+    let mut folders = vec![folder.to_path_buf()];
     while let Some(next) = folders.pop() {
         for entry in fs::read_dir(next).unwrap() {
             let path = entry.unwrap().path();
@@ -163,7 +164,8 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
     let file = cluster.write("in", &content);
     cluster.put(&file, &["b/kept", "--ack", "all"]);
     cluster.devnet("kill", forgets, &[]);
-    let (config, data) = (config_of(&cluster, forgets), data_of(&cluster, forgets));
+    let config = config_of(&cluster, forgets);
+    let data = data_of(&cluster, forgets);
     empty(&data);
     let init = ["--config", &config, "metadata-node", "init"];
     let refused = wmall_fails(&init);
@@ -230,10 +232,8 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
     cluster.run(&["bucket", "create", "b"]);
     let leader = cluster.leader();
     let [member, other] = others_than(&leader);
-    let (data, older) = (
-        data_of(&cluster, member),
-        PathBuf::from(cluster.path("older")),
-    );
+    let data = data_of(&cluster, member);
+    let older = PathBuf::from(cluster.path("older"));
     wait_for_all_at(&cluster, member);
     cluster.devnet("stop", member, &[]);
     copy(&data, &older);
@@ -274,7 +274,8 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
     let leader = cluster.leader();
     let [member, _] = others_than(&leader);
     cluster.devnet("stop", member, &[]);
-    let (config, data) = (config_of(&cluster, member), data_of(&cluster, member));
+    let config = config_of(&cluster, member);
+    let data = data_of(&cluster, member);
     let restore = [
         "--config", &config, "meta", "snapshot", "restore", &snapshot,
     ];
@@ -478,14 +479,16 @@ impl PutBackDisk<'_> {
     /// sees the rolled-back disk.
     fn happens(&mut self, seeds: std::ops::Range<u64>, meanwhile: impl FnOnce(&Self)) {
         let cluster = self.cluster;
-        let (had, copied) = (self.stable(), copies(cluster));
+        let had = self.stable();
+        let copied = copies(cluster);
         cluster.devnet("stop", "data-1", &[]);
         let _ = fs::remove_dir_all(&self.older);
         copy(&self.folder, &self.older);
         cluster.devnet("start", "data-1", &[]);
         self.files
             .extend(cluster.put_files(seeds, 2 << 20, &["--chunk-size", "256K"]));
-        let (all, starts) = (self.stable(), starts_of(&self.folder));
+        let all = self.stable();
+        let starts = starts_of(&self.folder);
         // The same heartbeat also tells the leader where the disk's journal ends.
         cluster.wait_status("all of that is heard of", LONG, |s| {
             disk(s, "data-1", "disk-1")["pieces"] == all
@@ -524,7 +527,8 @@ impl PutBackDisk<'_> {
 fn a_disk_that_was_put_back_to_an_older_copy_counts_once_all_is_back() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
-    let (folder, older) = (cluster.disk("data-1"), PathBuf::from(cluster.path("older")));
+    let folder = cluster.disk("data-1");
+    let older = PathBuf::from(cluster.path("older"));
     let mut disk = PutBackDisk {
         cluster: &cluster,
         folder,
@@ -602,10 +606,8 @@ fn wait_until_refused(cluster: &Cluster, node: &Node, at: &str, elsewhere: &str)
 fn a_second_process_of_a_data_node_is_refused_and_named() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let mut files = cluster.put_files(1..3, 2 << 20, &["--chunk-size", "256K"]);
-    let (home, at) = (
-        cluster.folder().join("nodes/data-1"),
-        cluster.address("data-1"),
-    );
+    let home = cluster.folder().join("nodes/data-1");
+    let at = cluster.address("data-1");
     let [original, clone] = ["original", "clone"].map(|name| PathBuf::from(cluster.path(name)));
     cluster.devnet("stop", "data-1", &[]);
     copy(&home, &original);

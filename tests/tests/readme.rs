@@ -28,7 +28,9 @@ const OWN_JOURNEYS: [(&str, &[&str]); 4] = [
 fn commands_of(text: &str) -> Vec<(String, String)> {
     let text = text.replace("\\\n", "");
     let mut lines = text.lines().map(str::trim);
-    let (mut heading, mut block, mut all) = (String::new(), None, Vec::new());
+    let mut heading = String::new();
+    let mut block = None;
+    let mut all = Vec::new();
     while let Some(line) = lines.next() {
         if let Some(language) = line.strip_prefix("```") {
             block = block.is_none().then_some(language);

@@ -60,7 +60,8 @@ fn real_files_come_back_identical() {
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     // `--check` reads each file back from the blocks and compares it.
     let ingest = [&["chain", "ingest", "--key", &key, "--check"], &paths[..]].concat();
-    let (first, again) = (cluster.json(&ingest), cluster.json(&ingest));
+    let first = cluster.json(&ingest);
+    let again = cluster.json(&ingest);
     for (file, (first, again)) in files.iter().zip(
         first
             .as_array()

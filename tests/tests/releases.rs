@@ -101,7 +101,8 @@ fn read_and_extend_the_store(cluster: &Cluster) {
 
 fn read_and_extend_the_chain(cluster: &Cluster) {
     let payee = saved_text(cluster, "payee.account");
-    let (sealed, unsealed) = (saved(cluster, "payee.pem"), cluster.path("payee.key"));
+    let sealed = saved(cluster, "payee.pem");
+    let unsealed = cluster.path("payee.key");
     cluster.run(&[
         "chain",
         "key",
@@ -115,7 +116,8 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
         cluster.json(&["chain", "key", "show", &unsealed])["account"],
         payee
     );
-    let (export, checkpoint) = (saved(cluster, "export"), saved(cluster, "checkpoint"));
+    let export = saved(cluster, "export");
+    let checkpoint = saved(cluster, "checkpoint");
     cluster.run(&[
         "chain",
         "verify",
@@ -237,7 +239,8 @@ fn a_cluster_of_format_2_is_read_extended_and_restored() {
         "--key",
         &User::operator(cluster).key,
     ]);
-    let (config, runtime) = (cluster.config(), tokio::runtime::Runtime::new().unwrap());
+    let config = cluster.config();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(format_2::program::run(Path::new(&config)));
     cluster.run(&["upgrade", "finalize"]);
     runtime.block_on(format_1::program::run(Path::new(&config)));

@@ -96,7 +96,8 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
         .fails(&["bucket", "show", "empty"])
         .expect(1, "not_found");
     // The SDK's example program works.
-    let (config, file) = (cluster.config(), cluster.write("in", &bytes(99, 300_000)));
+    let config = cluster.config();
+    let file = cluster.write("in", &bytes(99, 300_000));
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime
         .block_on(put_get::put_get(Path::new(&config), Path::new(&file)))
@@ -201,10 +202,8 @@ fn a_download_loses_no_bytes_when_its_reads_are_cancelled() {
         .unwrap();
     let read = runtime.block_on(async {
         let client = Client::connect(&config).await.unwrap();
-        let (mut download, mut read) = (
-            client.get(&Source::File(id), None).await.unwrap(),
-            Vec::new(),
-        );
+        let mut download = client.get(&Source::File(id), None).await.unwrap();
+        let mut read = Vec::new();
         loop {
             tokio::select! {
                 biased;

@@ -95,7 +95,8 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
     // Returns the placement groups in danger, and the other groups that still have a slot on a dead node.
     let look = || -> (BTreeSet<u64>, BTreeSet<u64>) {
         let groups = cluster.json(&["pg", "ls", "p"]);
-        let (mut danger, mut warning) = (BTreeSet::new(), BTreeSet::new());
+        let mut danger = BTreeSet::new();
+        let mut warning = BTreeSet::new();
         for group in groups.as_array().unwrap() {
             let number = group["number"].as_u64().unwrap();
             let slots = group["row"]["slots"].as_array().unwrap();
@@ -114,7 +115,8 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
     });
     // The last poll that shows any danger reveals how much other work was done before the danger ended. If no
     // poll caught the repair in progress, use the first one that shows no danger.
-    let (mut last, mut over) = (first.clone(), first.clone());
+    let mut last = first.clone();
+    let mut over = first.clone();
     wait_until("nothing is in danger any more", LONG, || {
         over = look();
         if !over.0.is_empty() {

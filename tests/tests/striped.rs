@@ -76,7 +76,8 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
         "{deep}"
     );
     for (a, b) in [(1, 2), (3, 4), (5, 6), (1, 6), (2, 5)] {
-        let (a, b) = (format!("data-{a}"), format!("data-{b}"));
+        let a = format!("data-{a}");
+        let b = format!("data-{b}");
         cluster.devnet("kill", &a, &[]);
         cluster.devnet("kill", &b, &[]);
         cluster.assert_content(&cid, &content);

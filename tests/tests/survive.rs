@@ -24,7 +24,8 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
         (3, 5),
         (4, 5),
     ] {
-        let (a, b) = (format!("data-{a}"), format!("data-{b}"));
+        let a = format!("data-{a}");
+        let b = format!("data-{b}");
         cluster.devnet("kill", &a, &[]);
         cluster.devnet("kill", &b, &[]);
         cluster.assert_content(&cid, &content);

@@ -117,10 +117,12 @@ fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
             String::from_utf8_lossy(&output.stderr)
         );
     };
-    let (mut files, users) = (0, ChainUsers::of(cluster));
+    let mut files = 0;
+    let users = ChainUsers::of(cluster);
     while !stop.load(Ordering::Relaxed) {
         let path = cluster.write("in", &bytes(files, 300_000));
-        let (name, out) = (format!("b/{files}"), cluster.path("out"));
+        let name = format!("b/{files}");
+        let out = cluster.path("out");
         run(&["put", &path, &name]);
         run(&["get", &name, "-O", &out]);
         assert!(std::fs::read(&out).unwrap() == bytes(files, 300_000));
@@ -138,7 +140,8 @@ fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cl
     let options = ["--metadata", "3", "--data", "4", "--validators", "4"];
     let cluster = Cluster::up_with(&[&options[..], &rules].concat());
     cluster.run(&["bucket", "create", "b"]);
-    let (stop, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let rounds = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let _stops = Stops(&stop);
         let load = scope.spawn(|| load(&cluster, &stop, &rounds));
@@ -320,7 +323,8 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     );
     assert!(!skew(cluster.json_any(&["health"])));
     // The new feature level enables the read-only viewer role.
-    let (config, dir) = (cluster.user("viewer", "eve", &[]), cluster.path("eve"));
+    let config = cluster.user("viewer", "eve", &[]);
+    let dir = cluster.path("eve");
     let as_viewer = |args: &[&str]| wmall(&[&["--config", &config], args].concat());
     for seen in [
         &["status"][..],

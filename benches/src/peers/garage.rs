@@ -82,7 +82,8 @@ pub(super) async fn start(
         line.map(|value| value.trim().to_owned())
             .with_context(|| format!("no {label} in {key}"))
     };
-    let (id, secret) = (field("Key ID:")?, field("Secret key:")?);
+    let id = field("Key ID:")?;
+    let secret = field("Secret key:")?;
     until(|| on(0, &format!("bucket create {}", s3::BUCKET))).await?;
     on(
         0,

@@ -130,14 +130,10 @@ mod tests {
 
     #[test]
     fn the_validators_signatures_cover_the_sections() {
-        let (keys, directory) = (
-            [(); 4].map(|()| KeyFile::generate().unwrap()),
-            tempfile::tempdir().unwrap(),
-        );
-        let (files, path) = (
-            GenesisFiles::new(directory.path()),
-            directory.path().join(CHAIN),
-        );
+        let keys = [(); 4].map(|()| KeyFile::generate().unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        let files = GenesisFiles::new(directory.path());
+        let path = directory.path().join(CHAIN);
         let sections = serde_json::json!({ "ledger": { "restricted": 1 }, "council": { "permits": [keys[2].account().address()] } });
         let sections: Sections = serde_json::from_value(sections).unwrap();
         files

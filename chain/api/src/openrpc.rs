@@ -99,10 +99,8 @@ fn add_transaction_methods(all: &mut Document, id: &Parameter) {
     let summary = "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance does \
                    not guarantee execution.";
     all.method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
-    let (until, timeout) = (
-        all.parameter::<Stage>("until", "final"),
-        all.parameter::<u64>("timeout_ms", 100),
-    );
+    let until = all.parameter::<Stage>("until", "final");
+    let timeout = all.parameter::<u64>("timeout_ms", 100);
     let summary = "Waits until a transaction reaches the given stage, for at most 60 seconds.";
     all.method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
     let summary = "Returns a recent transaction with its stage and result, and a proof of its receipt if it is final.";
@@ -145,10 +143,8 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     let key = all.parameter::<Hex>("key", id.1.clone());
     let summary = "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
     all.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
-    let (module, query) = (
-        all.parameter::<String>("module", "issuers"),
-        all.parameter::<Value>("query", json!({ "symbol": "POINTS" })),
-    );
+    let module = all.parameter::<String>("module", "issuers");
+    let query = all.parameter::<Value>("query", json!({ "symbol": "POINTS" }));
     let summary =
         "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
     all.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
@@ -209,10 +205,8 @@ fn add_history_methods(all: &mut Document) {
         &[NotFound],
         "Returns a complete final block with its proof.",
     );
-    let (from, limit) = (
-        all.parameter::<u64>("from", 1),
-        all.parameter::<u32>("limit", 10),
-    );
+    let from = all.parameter::<u64>("from", 1);
+    let limit = all.parameter::<u32>("limit", 10);
     let summary = "Returns up to 100 consecutive blocks, starting at a height.";
     all.method::<Vec<BlockView>>("blocks", &[&from, &limit], &[], summary);
     all.subscription::<BlockView>(
@@ -263,10 +257,8 @@ pub fn openrpc() -> Value {
     let summary =
         "Returns this validator's settings, metrics and recent log lines. Operators only.";
     all.method::<ReportView>("report", &[], &[Denied], summary);
-    let (key, value) = (
-        all.parameter::<String>("key", "log.filter"),
-        all.parameter::<String>("value", "info"),
-    );
+    let key = all.parameter::<String>("key", "log.filter");
+    let value = all.parameter::<String>("value", "info");
     let summary = "Changes a setting until the validator restarts or reloads its configuration. Operators only.";
     all.method::<()>(
         "changeSetting",

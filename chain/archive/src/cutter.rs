@@ -46,7 +46,8 @@ impl PartCutter {
 
     /// Adds the next leaf, and returns the parts that it completes.
     pub fn push(&mut self, leaf: Leaf) -> Vec<CutPart> {
-        let (key, mut done) = (leaf.0, Vec::new());
+        let key = leaf.0;
+        let mut done = Vec::new();
         self.bytes += size(&leaf);
         self.leaves.push(leaf);
         loop {

@@ -119,7 +119,8 @@ impl FromStr for ArchiveName {
                 let digits = parts.next().filter(|digits| digits.len() == 20)?;
                 digits.parse().ok().map(Sequence)
             };
-            let (last, first) = (height()?, height()?);
+            let last = height()?;
+            let first = height()?;
             let file = parts.next()?.split(SUFFIX).next()?.parse().ok()?;
             (first <= last).then_some(Self {
                 kind,

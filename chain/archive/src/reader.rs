@@ -29,7 +29,9 @@ pub struct SegmentReader<R> {
 impl<R: Read> SegmentReader<R> {
     /// Reads the segment's header and checks that it belongs to `chain`.
     pub fn open(mut from: R, chain: &ChainId) -> Result<Self, BadSegment> {
-        let (mut magic, mut id, mut length) = ([0; 16], [0; 32], [0; 4]);
+        let mut magic = [0; 16];
+        let mut id = [0; 32];
+        let mut length = [0; 4];
         from.read_exact(&mut magic)?;
         if magic != *MAGIC {
             return Err(BadSegment::Magic);
@@ -65,13 +67,11 @@ impl<R: Read> SegmentReader<R> {
 
     /// Starts reading in the middle of a segment. `from` must yield the byte range `place.bytes`.
     pub fn resume(from: R, chain: &ChainId, place: &BlockPlace) -> Self {
-        let (start, end) = (
-            SegmentStart {
-                time: place.time,
-                ..place.start.clone()
-            },
-            place.start.clone(),
-        );
+        let start = SegmentStart {
+            time: place.time,
+            ..place.start.clone()
+        };
+        let end = place.start.clone();
         Self {
             from,
             chain: *chain,

@@ -72,7 +72,8 @@ impl Encode for SnapshotIndex {
 
 impl<C> Decode<C> for SnapshotIndex {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (mut sequence, mut ranges) = (Sequence::decode(decoder)?, Vec::new());
+        let mut sequence = Sequence::decode(decoder)?;
+        let mut ranges = Vec::new();
         if sequence == VERSION_2 {
             (ranges, sequence) = Decode::decode(decoder)?;
             if ranges.is_empty() {

@@ -33,7 +33,8 @@ impl SegmentStart {
     /// Advances the position past `block`.
     pub fn advance(&mut self, block: &StoredBlock) {
         self.history.push(&self.parent);
-        (self.parent, self.time) = (block.header.hash(), block.header.time);
+        self.parent = block.header.hash();
+        self.time = block.header.time;
         self.first = block.header.sequence.next();
     }
 

@@ -33,7 +33,9 @@ fn golden() -> Chain {
         blocks: Vec::new(),
         roots: Vec::new(),
     };
-    let (mut parent, mut time, mut epoch) = (id.0, genesis.time, Epoch(0));
+    let mut parent = id.0;
+    let mut time = genesis.time;
+    let mut epoch = Epoch(0);
     // Repeat the first transaction of each block. The duplicate is skipped and gets no receipt.
     let twice = |mut block: Vec<Transaction>| {
         block.extend(block.first().cloned());
@@ -91,7 +93,8 @@ fn golden() -> Chain {
         {
             epoch.0 += 1;
         }
-        (parent, time) = (header.hash(), header.time);
+        parent = header.hash();
+        time = header.time;
         chain.blocks.push(StoredBlock {
             proposed_ms,
             header,
@@ -267,10 +270,8 @@ fn a_segment_has_its_blocks_and_proves_them_by_the_checkpoint_at_its_end() {
             .map(|b| wmall_ledger::read_batch(&b.payload).unwrap().len());
         all.sum::<usize>() - block.receipts.len()
     };
-    let (skipped, epoch) = (
-        chain.blocks.iter().map(skipped).sum::<usize>(),
-        chain.blocks[399].header.epoch,
-    );
+    let skipped = chain.blocks.iter().map(skipped).sum::<usize>();
+    let epoch = chain.blocks[399].header.epoch;
     assert!(
         skipped > 0 && epoch >= Epoch(1),
         "{skipped} transactions passed over, {epoch:?}"
@@ -290,7 +291,8 @@ fn a_segment_has_its_blocks_and_proves_them_by_the_checkpoint_at_its_end() {
 fn a_longer_segment_begins_with_the_bytes_of_a_shorter_one() {
     let chain = golden();
     let start = || SegmentStart::genesis(&chain.id, chain.time);
-    let (short, long) = (segment(&chain, start(), 60), segment(&chain, start(), 61));
+    let short = segment(&chain, start(), 60);
+    let long = segment(&chain, start(), 61);
     let end = blocks_end(&short);
     assert_eq!(short[..end], long[..end]);
     // The 61st block has transactions; the 62nd is idle.
@@ -390,21 +392,22 @@ fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
 fn an_hour_of_a_transaction_a_second_is_one_segment() {
     let rule = ArchiveRule::default();
     // One block per second and a checkpoint every ten blocks, up to the first checkpoint after one hour.
-    let (mut sealed, mut open) = (
-        0,
-        Open {
-            bytes: 0,
-            blocks: 0,
-            since: Time(0),
-        },
-    );
+    let mut sealed = 0;
+    let mut open = Open {
+        bytes: 0,
+        blocks: 0,
+        since: Time(0),
+    };
     for second in 0..3610u64 {
         if open.blocks == 0 {
             open.since = Time(second * 1000);
         }
-        (open.bytes, open.blocks) = (open.bytes + 600, open.blocks + 1);
+        open.bytes = open.bytes + 600;
+        open.blocks = open.blocks + 1;
         if second % 10 == 9 && open.is_full(&rule, Time(second * 1000)) {
-            (sealed, open.blocks, open.bytes) = (sealed + 1, 0, 0);
+            sealed = sealed + 1;
+            open.blocks = 0;
+            open.bytes = 0;
         }
     }
     assert_eq!((sealed, open.blocks), (1, 0));

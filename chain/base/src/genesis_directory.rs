@@ -164,7 +164,8 @@ impl GenesisDirectory {
     /// Reads all files, verifies every signature and returns the genesis. Validators are ordered by public
     /// key.
     pub fn load(&self) -> Result<Genesis, GenesisError> {
-        let ((chain, sections), mut validators) = (self.chain()?, BTreeMap::new());
+        let (chain, sections) = self.chain()?;
+        let mut validators = BTreeMap::new();
         for path in self.validator_files()? {
             let file: ValidatorFile =
                 toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))?;

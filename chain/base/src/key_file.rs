@@ -23,7 +23,8 @@ const FORBIDDEN_CREDENTIAL_MODE_BITS: u32 = 0o037;
 
 /// Returns 32 random bytes from the operating system.
 pub(crate) fn random_bytes() -> std::io::Result<[u8; 32]> {
-    let (mut bytes, mut filled) = ([0u8; 32], 0);
+    let mut bytes = [0u8; 32];
+    let mut filled = 0;
     while filled < bytes.len() {
         filled += getrandom(&mut bytes[filled..], GetRandomFlags::empty())?;
     }
@@ -150,7 +151,8 @@ impl KeyFile {
 
     /// Adds this key's signature to a transaction, replacing any earlier signature by the same key.
     pub fn add_to(&self, transaction: &mut Transaction) {
-        let (id, key) = (transaction.unsigned.id(), self.public());
+        let id = transaction.unsigned.id();
+        let key = self.public();
         let signatures = &mut transaction.signatures;
         signatures.retain(|signed| signed.key != key);
         signatures.push(Signed {

@@ -90,7 +90,8 @@ mod tests {
     #[test]
     fn a_sealed_key_opens_by_its_passphrase_alone() {
         let folder = tempfile::tempdir().unwrap();
-        let (path, key) = (folder.path().join("sealed"), KeyFile::generate().unwrap());
+        let path = folder.path().join("sealed");
+        let key = KeyFile::generate().unwrap();
         key.seal(&path, "correct horse").unwrap();
         assert!(
             read_key(&path)

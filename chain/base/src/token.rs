@@ -168,10 +168,8 @@ mod tests {
     fn a_file_has_the_hash_of_each_token_and_no_token() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("tokens");
-        let (one, other) = (
-            Token::add_to(&path, "wallet", false).unwrap(),
-            Token::add_to(&path, "pager", true).unwrap(),
-        );
+        let one = Token::add_to(&path, "wallet", false).unwrap();
+        let other = Token::add_to(&path, "pager", true).unwrap();
         let text = read(&path).unwrap();
         assert_eq!(
             text,

@@ -79,7 +79,8 @@ impl Account {
         if keys.len() > MAX_KEYS || !rising || !enough {
             return Err(BadKeys);
         }
-        (self.keys, self.threshold) = (keys, threshold);
+        self.keys = keys;
+        self.threshold = threshold;
         Ok(())
     }
 

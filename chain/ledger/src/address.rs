@@ -37,7 +37,8 @@ fn show(prefix: Hrp, bytes: &[u8; 32]) -> String {
 
 /// Returns the bytes of either form, with the prefix unless the text is hexadecimal.
 fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
-    let (trimmed, lower) = (text.trim(), text.trim().to_ascii_lowercase());
+    let trimmed = text.trim();
+    let lower = text.trim().to_ascii_lowercase();
     if !lower.starts_with(ACCOUNT.as_str()) {
         let bytes =
             HEXLOWER_PERMISSIVE.decode(lower.strip_prefix("0x").unwrap_or(&lower).as_bytes());
@@ -106,7 +107,8 @@ mod tests {
     proptest! {
         #[test]
         fn each_form_parses_only_as_itself(bytes: [u8; 32], at in 0usize..64, typed in "[a-z0-9]") {
-            let (id, key) = (AccountId(bytes), show_key(&bytes));
+            let id = AccountId(bytes);
+            let key = show_key(&bytes);
             for text in [id.address(), id.address().to_uppercase(), format!(" 0x{id}\n")] {
                 prop_assert_eq!(text.parse(), Ok(id));
             }

@@ -133,7 +133,8 @@ pub fn execute_with_ids(
         details: None,
     };
     let scheduled = execution.run_due(&mut state);
-    let (mut outcomes, mut fees) = (Vec::with_capacity(block.transactions.len()), 0u64);
+    let mut outcomes = Vec::with_capacity(block.transactions.len());
+    let mut fees = 0u64;
     for (transaction, &id) in block.transactions.iter().zip(ids) {
         let outcome = match execution.run(&mut state, transaction, id) {
             Ok(receipt) => {
@@ -158,7 +159,8 @@ pub fn execute_with_ids(
     {
         state.keep();
     }
-    let (change, wake_at) = (Seats::of(&state).change()?, due::next(&state));
+    let change = Seats::of(&state).change()?;
+    let wake_at = due::next(&state);
     let writes = state.finish()?;
     debug_assert_eq!(
         supply::unbalanced_assets(below, &writes)?,
@@ -217,8 +219,10 @@ impl Execution<'_> {
         max_work: u64,
         run: impl FnOnce(&mut Context<'_, '_>) -> Result<(), u16>,
     ) -> Ran {
-        let (protocol, parameters) = (self.rules.protocol, self.runtime.parameters());
-        let (block, origin) = ((chain, self.block.sequence, self.block.time), (sender, id));
+        let protocol = self.rules.protocol;
+        let parameters = self.runtime.parameters();
+        let block = (chain, self.block.sequence, self.block.time);
+        let origin = (sender, id);
         let runtime = self.runtime;
         let serve = |caller: u16, request: &Body, context: &mut Context<'_, '_>| {
             runtime.serve(caller, request, context)
@@ -250,7 +254,8 @@ impl Execution<'_> {
         if units == 0 {
             return Ok(None);
         }
-        let (asset, pot) = (self.rules.fees.asset, fee_pot());
+        let asset = self.rules.fees.asset;
+        let pot = fee_pot();
         accrual::before_move(
             state,
             (self.rules.protocol, self.block.time),
@@ -273,7 +278,9 @@ impl Execution<'_> {
         transaction: &Transaction,
         id: TransactionId,
     ) -> Result<Receipt, Skipped> {
-        let (unsigned, runtime, now) = (&transaction.unsigned, self.runtime, self.block.time);
+        let unsigned = &transaction.unsigned;
+        let runtime = self.runtime;
+        let now = self.block.time;
         if !(now.0..=now.plus(MAX_VALID_MS).0).contains(&unsigned.valid_until_ms) {
             return Err(Skipped::Expired);
         }
@@ -299,14 +306,12 @@ impl Execution<'_> {
         if self.work >= BLOCK_WORK && free_act.is_none() || !self.proofs.has_room(weight) {
             return Err(Skipped::BlockFull);
         }
-        let (rules, rule) = (
-            self.rules,
-            if free_act.is_some() {
-                FeeRule::FREE
-            } else {
-                self.rules.fees.with_proof(weight)
-            },
-        );
+        let rules = self.rules;
+        let rule = if free_act.is_some() {
+            FeeRule::FREE
+        } else {
+            self.rules.fees.with_proof(weight)
+        };
 
         // The nonce and the free-transaction count are consumed whether or not the body succeeds.
         let use_up = |state: &mut Overlay<'_>| {
@@ -319,7 +324,8 @@ impl Execution<'_> {
         // Check the minimum fee: the cost of consuming the nonce without running the body.
         use_up(state);
         let added = state.new_leaves();
-        let (is_new, least) = (added > 0, rule.fee(bytes, added));
+        let is_new = added > 0;
+        let least = rule.fee(bytes, added);
         let can_pay = least <= unsigned.max_fee && self.pay(state, (payer, &id), least).is_ok();
         state.discard();
         if !can_pay {
@@ -412,7 +418,8 @@ pub fn would_skip(
     transaction: &Transaction,
     now: Time,
 ) -> Result<Option<Skipped>, StateError> {
-    let (state, unsigned) = (Overlay::new(below), &transaction.unsigned);
+    let state = Overlay::new(below);
+    let unsigned = &transaction.unsigned;
     let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
     let signed = [unsigned.sender, payer]
         .iter()
@@ -509,7 +516,8 @@ pub fn simulate(
     transaction: &Transaction,
     (sequence, time): (Sequence, Time),
 ) -> Result<Simulated, StateError> {
-    let (mut state, mut transaction) = (Overlay::new(below), transaction.clone());
+    let mut state = Overlay::new(below);
+    let mut transaction = transaction.clone();
     let unsigned = &transaction.unsigned;
     let nonce = signed_for(&state, &transaction, &unsigned.sender)
         .and_then(|known| known.nonce(unsigned.lane));
@@ -519,7 +527,8 @@ pub fn simulate(
         max_fee: u64::MAX,
         ..transaction.unsigned
     };
-    let (none, transactions) = (Digest([0; 32]), Vec::new());
+    let none = Digest([0; 32]);
+    let transactions = Vec::new();
     let epoch = Seats::of(&state).epoch;
     let block = Block {
         sequence,

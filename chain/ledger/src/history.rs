@@ -138,7 +138,9 @@ pub fn verify_inclusion(
     if index >= count {
         return false;
     }
-    let (mut at, mut last, mut own) = (index, count.saturating_sub(1), leaf(hash));
+    let mut at = index;
+    let mut last = count.saturating_sub(1);
+    let mut own = leaf(hash);
     for beside in path {
         if last == 0 {
             return false;
@@ -146,12 +148,14 @@ pub fn verify_inclusion(
         if at & 1 == 1 || at == last {
             own = inner(beside, &own);
             while at & 1 == 0 && at != 0 {
-                (at, last) = (at >> 1, last >> 1);
+                at = at >> 1;
+                last = last >> 1;
             }
         } else {
             own = inner(&own, beside);
         }
-        (at, last) = (at >> 1, last >> 1);
+        at = at >> 1;
+        last = last >> 1;
     }
     last == 0 && own == *root
 }
@@ -197,9 +201,11 @@ pub fn verify_consistency(
     if first == 0 || first > second {
         return false;
     }
-    let (mut at, mut last) = (first.saturating_sub(1), second.saturating_sub(1));
+    let mut at = first.saturating_sub(1);
+    let mut last = second.saturating_sub(1);
     let shift = at.trailing_ones();
-    (at, last) = (at >> shift, last >> shift);
+    at = at >> shift;
+    last = last >> shift;
     // If `first` is a power of two, the older tree is a complete subtree, and its root starts the path.
     let mut path = first
         .is_power_of_two()
@@ -209,20 +215,24 @@ pub fn verify_consistency(
     let Some(start) = path.next() else {
         return false;
     };
-    let (mut old, mut new) = (*start, *start);
+    let mut old = *start;
+    let mut new = *start;
     for beside in path {
         if last == 0 {
             return false;
         }
         if at & 1 == 1 || at == last {
-            (old, new) = (inner(beside, &old), inner(beside, &new));
+            old = inner(beside, &old);
+            new = inner(beside, &new);
             while at & 1 == 0 && at != 0 {
-                (at, last) = (at >> 1, last >> 1);
+                at = at >> 1;
+                last = last >> 1;
             }
         } else {
             new = inner(&new, beside);
         }
-        (at, last) = (at >> 1, last >> 1);
+        at = at >> 1;
+        last = last >> 1;
     }
     last == 0 && old == *first_root && new == *second_root
 }
@@ -274,7 +284,8 @@ mod tests {
             let all = &hashes[..second];
             for first in 1..=second {
                 let path = prove_consistency(all, first).unwrap();
-                let (old, new) = (root(&all[..first]), root(all));
+                let old = root(&all[..first]);
+                let new = root(all);
                 let check = |old: &Digest, new: &Digest, path: &[Digest]| {
                     verify_consistency((first as u64, old), (second as u64, new), path)
                 };

@@ -187,7 +187,8 @@ mod tests {
 
     #[test]
     fn every_table_range_is_reserved() {
-        let (key, id) = ([1; 32], AccountId([1; 32]));
+        let key = [1; 32];
+        let id = AccountId([1; 32]);
         let of_ledger = [
             address(&key),
             asset_count(),

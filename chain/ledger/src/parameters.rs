@@ -69,7 +69,8 @@ impl Default for Parameters {
             archive_bound,
             ..
         } = Config::default();
-        let (max_batches, max_batch_bytes) = (64, 256 << 10);
+        let max_batches = 64;
+        let max_batch_bytes = 256 << 10;
         Self {
             checkpoint_interval,
             archive_bound,
@@ -153,7 +154,8 @@ impl Parameters {
         if block > MAX_BLOCK_BYTES as u64 {
             return Err(BadParameters::BlockBytes(block));
         }
-        let (archive_bound, interval) = (self.archive_bound, self.checkpoint_interval);
+        let archive_bound = self.archive_bound;
+        let interval = self.checkpoint_interval;
         if archive_bound < interval {
             return Err(BadParameters::ArchiveBound {
                 archive_bound,

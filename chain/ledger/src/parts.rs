@@ -70,7 +70,8 @@ pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Opti
         expected = range.following();
         let mut depth = range.depth;
         while let Some((_, left)) = open.pop_if(|(other, _)| *other == depth) {
-            (depth, root) = (depth.checked_sub(1)?, Digest(above(left.0, root.0)));
+            depth = depth.checked_sub(1)?;
+            root = Digest(above(left.0, root.0));
         }
         open.push((depth, root));
     }

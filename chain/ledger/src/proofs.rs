@@ -43,7 +43,8 @@ impl Proofs {
         all: &[Transaction],
         verify: VerifyProofs<'_>,
     ) -> Self {
-        let (mut first, mut total) = (Vec::new(), 0u32);
+        let mut first = Vec::new();
+        let mut total = 0u32;
         for Transaction { unsigned, .. } in all {
             let weight = weight_of(rules, &unsigned.body);
             total = total.saturating_add(weight);

@@ -143,7 +143,8 @@ pub struct Overlay<'a> {
 impl<'a> Overlay<'a> {
     /// Creates an overlay with no changes.
     pub fn new(below: &'a dyn State) -> Self {
-        let (block, transaction) = (Writes::new(), Writes::new());
+        let block = Writes::new();
+        let transaction = Writes::new();
         Self {
             below,
             block,
@@ -191,11 +192,10 @@ impl<'a> Overlay<'a> {
         max: usize,
     ) -> Vec<(Position, V)> {
         let block = WithWrites(self.below, &self.block);
-        let (state, last) = (
-            WithWrites(&block, &self.transaction),
-            table.key(&Position(*range.end())),
-        );
-        let (mut found, mut next) = (Vec::new(), Some(*range.start()));
+        let state = WithWrites(&block, &self.transaction);
+        let last = table.key(&Position(*range.end()));
+        let mut found = Vec::new();
+        let mut next = Some(*range.start());
         while let Some(first) = next.take().filter(|_| found.len() < max) {
             let wanted = max.saturating_sub(found.len());
             let page = state.entries(table.key(&Position(first))..=last, wanted);
@@ -330,7 +330,8 @@ mod tests {
             let mut below: BTreeMap<_, _> = stored.iter().map(|(at, value)| (TABLE.key(&Position(*at)), vec![*value])).collect();
             let intruder = keys::holding(&AccountId(TABLE.key(&Position(0))), AssetId(0));
             below.insert(intruder, encode(&Holding::new(AssetId(0))));
-            let (mut state, mut model) = (Overlay::new(&below), stored);
+            let mut state = Overlay::new(&below);
+            let mut model = stored;
             for layer in layers {
                 state.keep();
                 for (at, value) in layer {

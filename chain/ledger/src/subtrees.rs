@@ -31,11 +31,15 @@ pub fn grow(
     count: u64,
     hash: &Digest,
 ) -> Result<Vec<(SubtreeId, Digest)>, StateError> {
-    let (mut level, mut index, mut root) = (0u8, count, leaf(hash));
+    let mut level = 0u8;
+    let mut index = count;
+    let mut root = leaf(hash);
     let mut full = vec![((level, index), root)];
     while index & 1 == 1 {
         let left = subtrees.subtree((level, index & !1))?;
-        (level, index, root) = (level.saturating_add(1), index >> 1, inner(&left, &root));
+        level = level.saturating_add(1);
+        index = index >> 1;
+        root = inner(&left, &root);
         full.push(((level, index), root));
     }
     Ok(full)
@@ -52,12 +56,16 @@ pub struct TreeBuilder {
 impl TreeBuilder {
     /// Appends a leaf, and calls `full` for each subtree that it completes, starting with the leaf itself.
     pub fn push(&mut self, leaf: Digest, mut full: impl FnMut(SubtreeId, Digest)) {
-        let (mut level, mut index, mut root) = (0u8, self.count, leaf);
+        let mut level = 0u8;
+        let mut index = self.count;
+        let mut root = leaf;
         full((level, index), root);
         while index & 1 == 1
             && let Some(left) = self.peaks.pop()
         {
-            (level, index, root) = (level.saturating_add(1), index >> 1, inner(&left, &root));
+            level = level.saturating_add(1);
+            index = index >> 1;
+            root = inner(&left, &root);
             full((level, index), root);
         }
         self.peaks.push(root);
@@ -108,7 +116,9 @@ pub fn prove_block(
             "index {index} is out of range for a history of {count} hashes"
         )));
     }
-    let (mut first, mut count, mut path) = (0u64, count, Vec::new());
+    let mut first = 0u64;
+    let mut count = count;
+    let mut path = Vec::new();
     while count > 1 {
         let at = split(count);
         let middle = first.saturating_add(at);
@@ -117,7 +127,8 @@ pub fn prove_block(
             count = at;
         } else {
             path.push(root_of(subtrees, first, at)?);
-            (first, count) = (middle, count.saturating_sub(at));
+            first = middle;
+            count = count.saturating_sub(at);
         }
     }
     path.reverse();
@@ -142,7 +153,8 @@ mod tests {
     #[test]
     fn subtrees_prove_as_the_whole_list_does() {
         let hashes: Vec<Digest> = (0..77u8).map(|i| Digest([i; 32])).collect();
-        let (mut subtrees, mut builder) = (BTreeMap::new(), TreeBuilder::default());
+        let mut subtrees = BTreeMap::new();
+        let mut builder = TreeBuilder::default();
         for (count, hash) in hashes.iter().enumerate() {
             let full = grow(&subtrees, count as u64, hash).unwrap();
             let mut built = Vec::new();

@@ -126,7 +126,8 @@ pub(crate) fn descend<'a>(
     bits: Range<usize>,
     goes_on: impl Fn(&[(Key, Vec<u8>)]) -> bool,
 ) -> (Vec<Node>, &'a [(Key, Vec<u8>)]) {
-    let (mut left, mut beside) = (state, Vec::new());
+    let mut left = state;
+    let mut beside = Vec::new();
     for depth in bits {
         if !goes_on(left) {
             break;
@@ -223,7 +224,8 @@ impl AccountProof {
         from: Option<&Key>,
     ) -> Result<AccountPage, BadProof> {
         let (first, last) = keys::range_of(id);
-        let (from, depth) = (*from.unwrap_or(&first), self.beside.len());
+        let from = *from.unwrap_or(&first);
+        let depth = self.beside.len();
         if depth > KEY_BITS || !(first..=last).contains(&from) {
             return Err(BadProof);
         }
@@ -239,7 +241,8 @@ impl AccountProof {
         if ascend(node, &from, &self.beside) != root.0 {
             return Err(BadProof);
         }
-        let (mut account, mut holdings) = (None, Vec::new());
+        let mut account = None;
+        let mut holdings = Vec::new();
         for (key, value) in self
             .leaves
             .iter()

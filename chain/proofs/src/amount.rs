@@ -185,7 +185,9 @@ pub fn verify(claims: &[RangeClaim]) -> Vec<bool> {
     let mut valid = vec![false; claims.len()];
     // Proofs of one size share their parameters.
     for width in [1, 2, 4] {
-        let (mut places, mut statements, mut proofs) = (Vec::new(), Vec::new(), Vec::new());
+        let mut places = Vec::new();
+        let mut statements = Vec::new();
+        let mut proofs = Vec::new();
         for (claim, valid) in claims.iter().zip(&mut valid) {
             let count = claim.commitments.len();
             let fits =
@@ -351,10 +353,8 @@ mod tests {
 
     #[test]
     fn only_equal_sums_balance() {
-        let (inputs, outputs) = (
-            [opening(7, 1), opening(3, 2)],
-            [opening(6, 3), opening(1, 4)],
-        );
+        let inputs = [opening(7, 1), opening(3, 2)];
+        let outputs = [opening(6, 3), opening(1, 4)];
         let [from, to] = [inputs, outputs].map(|all| all.map(|opening| opening.commitment()));
         let offset = offset(&inputs, &outputs);
         assert!(balances((&from, 0), (&to, 3), &offset) && balances((&from, 2), (&to, 5), &offset));
@@ -370,8 +370,10 @@ mod tests {
     /// 1 = 2^64 + 1 only in 64-bit arithmetic, and 1 = 2 + (-1) only with an amount that has no range proof.
     #[test]
     fn sums_do_not_wrap() {
-        let (input, outputs) = (opening(1, 1), [opening(u64::MAX, 2), opening(2, 3)]);
-        let (from, offset) = ([input.commitment()], offset(&[input], &outputs));
+        let input = opening(1, 1);
+        let outputs = [opening(u64::MAX, 2), opening(2, 3)];
+        let from = [input.commitment()];
+        let offset = offset(&[input], &outputs);
         assert!(!balances(
             (&from, 0),
             (&outputs.map(|opening| opening.commitment()), 0),

@@ -92,7 +92,8 @@ impl IssuerKey {
         if request.len() != REQUEST_BYTES || !starts_with_points(request, 1) {
             return Err(ProofError::of("the holder's request is malformed"));
         }
-        let (secret, public) = (self.0.private_key(), self.0.public_key());
+        let secret = self.0.private_key();
+        let public = self.0.public_key();
         BlindSignature::<Suite>::blind_sign_with_nym(
             secret,
             public,
@@ -168,7 +169,8 @@ impl Credential {
             let signature =
                 BlindSignature::<Suite>::from_bytes(self.signature.as_slice().try_into().ok()?)
                     .ok()?;
-            let (header, messages) = (Some(&self.header[..]), Some(&self.messages[..]));
+            let header = Some(&self.header[..]);
+            let messages = Some(&self.messages[..]);
             signature
                 .verify_finalize_with_nym(&key, header, messages, None, secret, None, Some(&blind))
                 .ok()
@@ -241,19 +243,13 @@ impl Showing {
             (fits && self.pseudonym.len() == POINT).then_some(())?;
             (starts_with_points(&self.proof, 3) && starts_with_points(&self.pseudonym, 1))
                 .then_some(())?;
-            let (key, pseudonym) = (
-                public_key(&self.issuer_key)?,
-                BBSplusPseudonym::from_bytes(&self.pseudonym).ok()?,
-            );
-            let (proof, header) = (
-                PoKSignature::<Suite>::from_bytes(&self.proof).ok()?,
-                Some(&self.header[..]),
-            );
-            let (messages, indexes, binding) = (
-                Some(&messages[..]),
-                Some(&indexes[..]),
-                Some(&self.binding[..]),
-            );
+            let key = public_key(&self.issuer_key)?;
+            let pseudonym = BBSplusPseudonym::from_bytes(&self.pseudonym).ok()?;
+            let proof = PoKSignature::<Suite>::from_bytes(&self.proof).ok()?;
+            let header = Some(&self.header[..]);
+            let messages = Some(&messages[..]);
+            let indexes = Some(&indexes[..]);
+            let binding = Some(&self.binding[..]);
             proof
                 .proof_verify_with_nym(
                     &key,

@@ -105,7 +105,8 @@ impl Certificate {
         if self.seats().any(|seat| set.key(seat).is_none()) {
             return Err(BadCertificate::Malformed);
         }
-        let (found, wanted) = (self.signatures.len(), set.quorum());
+        let found = self.signatures.len();
+        let wanted = set.quorum();
         if found < wanted {
             return Err(BadCertificate::TooFew { found, wanted });
         }

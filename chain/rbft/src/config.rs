@@ -82,7 +82,8 @@ impl Config {
         if let Some((name, _)) = least.into_iter().find(|(_, value)| *value == 0) {
             return Err(ConfigError::Zero(name));
         }
-        let (first, longest) = (self.request_timeout_ms, self.max_timeout_ms);
+        let first = self.request_timeout_ms;
+        let longest = self.max_timeout_ms;
         if longest < first {
             return Err(ConfigError::Timeouts { first, longest });
         }
@@ -227,7 +228,9 @@ mod tests {
             seat: Seat(1),
             signature: [0; 64],
         };
-        let (epoch, view, signature) = (Epoch(3), crate::View(5), [0; 64]);
+        let epoch = Epoch(3);
+        let view = crate::View(5);
+        let signature = [0; 64];
         let new_view = NewView {
             epoch,
             view,

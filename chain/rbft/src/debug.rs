@@ -18,7 +18,8 @@ impl Rbft {
                 .proposal
                 .as_ref()
                 .map(|(_, p)| !self.batches.has_all(p));
-            let (prepares, commits) = (slot.prepares.len(), slot.commits.len());
+            let prepares = slot.prepares.len();
+            let commits = slot.commits.len();
             format!(
                 "{sequence}: missing {missing:?} prepares {prepares} commits {commits} {}",
                 slot.committed
@@ -27,11 +28,9 @@ impl Rbft {
         let slots: Vec<String> = self.log.iter().map(slot).collect();
         let waiting = self.batches.waiting().count();
         let pending = self.epoch_end();
-        let (next, high, base) = (
-            self.proposer.next(),
-            self.high(),
-            self.member.durable().base,
-        );
+        let next = self.proposer.next();
+        let high = self.high();
+        let base = self.member.durable().base;
         format!("{slots:?} next {next} high {high} base {base} end {pending:?} waiting {waiting}")
     }
 
@@ -57,7 +56,9 @@ impl Rbft {
                 "a batch index is inconsistent; checks of log, accepted, prepared, committed: {listed:?}"
             ));
         }
-        let (member, log, batches) = (&self.member, &self.log, &self.batches);
+        let member = &self.member;
+        let log = &self.log;
+        let batches = &self.batches;
         let rules = VoteRules {
             member,
             log,

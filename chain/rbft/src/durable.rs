@@ -195,8 +195,10 @@ impl Durable {
                     self.ended.pop_first();
                 }
                 self.sets.insert(set.clone());
-                (self.set, self.base) = (set.clone(), *base);
-                (self.view, self.new_view) = (View(0), None);
+                self.set = set.clone();
+                self.base = *base;
+                self.view = View(0);
+                self.new_view = None;
                 self.accepted.clear();
                 self.prepared.clear();
                 self.committed.forget(*base);

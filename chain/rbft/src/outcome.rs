@@ -28,7 +28,8 @@ impl NewViewPlan {
         let mut outcome = Self::of(epoch, base, changes);
         let mut lowest: BTreeMap<Sequence, (View, Proposal)> = BTreeMap::new();
         for prepared in changes.iter().flat_map(|c| &c.prepared) {
-            let (sequence, view) = (prepared.proposal.sequence, prepared.certificate.vote.view);
+            let sequence = prepared.proposal.sequence;
+            let view = prepared.certificate.vote.view;
             if lowest.get(&sequence).is_none_or(|(known, _)| view < *known) {
                 lowest.insert(sequence, (view, prepared.proposal.clone()));
             }
@@ -53,7 +54,8 @@ impl NewViewPlan {
         let from = stable.as_ref().map_or(base, |c| c.vote.sequence);
         let mut best: BTreeMap<Sequence, (View, &Prepared)> = BTreeMap::new();
         for prepared in changes.iter().flat_map(|c| &c.prepared) {
-            let (sequence, view) = (prepared.proposal.sequence, prepared.certificate.vote.view);
+            let sequence = prepared.proposal.sequence;
+            let view = prepared.certificate.vote.view;
             let known = best.get(&sequence).map(|(view, _)| *view);
             if sequence > from && known.is_none_or(|known| view > known) {
                 best.insert(sequence, (view, prepared));

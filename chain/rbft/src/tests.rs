@@ -58,8 +58,10 @@ impl Cluster {
         };
         let replicas = (0..4).map(replica).collect();
         let sets = ValidatorSets::of(set.clone());
-        let (told, executed) = (vec![Vec::new(); 4], vec![Vec::new(); 4]);
-        let (batches, disks) = (BTreeMap::new(), vec![Durable::new(set); 4]);
+        let told = vec![Vec::new(); 4];
+        let executed = vec![Vec::new(); 4];
+        let batches = BTreeMap::new();
+        let disks = vec![Durable::new(set); 4];
         Self {
             replicas,
             keys,
@@ -133,7 +135,8 @@ impl Cluster {
                 return;
             }
             Output::Execute(block) => {
-                let (sequence, state) = (block.proposal.sequence, block.proposal.digest(&CHAIN));
+                let sequence = block.proposal.sequence;
+                let state = block.proposal.digest(&CHAIN);
                 self.executed[at].push(state);
                 return queue.push_back((
                     at,
@@ -341,7 +344,9 @@ fn alone(interval: u64, durable: Durable, change: Option<SetChange>) -> Rbft {
 }
 
 fn checkpoint(sequence: u64) -> Certificate {
-    let (epoch, view, digest) = (set(4).epoch(), View(0), Digest([7; 32]));
+    let epoch = set(4).epoch();
+    let view = View(0);
+    let digest = Digest([7; 32]);
     let vote = Vote {
         epoch,
         kind: VoteKind::Checkpoint,
@@ -647,7 +652,9 @@ fn replica_that_missed_a_new_view_receives_it() {
     });
     let (nonce, view) = asked.expect("it asks");
     assert_eq!(view, View(1), "what it is in it knows");
-    let (epoch, view, signature) = (set(4).epoch(), View(2), [0; 64]);
+    let epoch = set(4).epoch();
+    let view = View(2);
+    let signature = [0; 64];
     let new_view = NewView {
         epoch,
         view,
@@ -761,9 +768,12 @@ fn a_checkpoint_of_an_epoch_that_is_over_leads_nowhere() {
     let mut replica = alone(1, durable, Some(change));
     replica.certified(checkpoint(400));
     assert_eq!(replica.checkpoints.ahead(), None);
-    let (view, prepared, signature) = (View(1), Vec::new(), [0; 64]);
+    let view = View(1);
+    let prepared = Vec::new();
+    let signature = [0; 64];
     let change = |sequence: u64| {
-        let (stable, prepared) = (Some(checkpoint(sequence)), prepared.clone());
+        let stable = Some(checkpoint(sequence));
+        let prepared = prepared.clone();
         ViewChange {
             epoch: Epoch(4),
             view,

@@ -48,7 +48,8 @@ impl<C> Decode<C> for ValidatorSet {
     fn decode<D: bincode::de::Decoder<Context = C>>(
         decoder: &mut D,
     ) -> Result<Self, bincode::error::DecodeError> {
-        let (epoch, keys) = (Epoch::decode(decoder)?, Vec::decode(decoder)?);
+        let epoch = Epoch::decode(decoder)?;
+        let keys = Vec::decode(decoder)?;
         Self::new(epoch, keys).map_err(|e| bincode::error::DecodeError::OtherString(e.to_string()))
     }
 }

@@ -36,7 +36,8 @@ fn of(vote: Vote) -> Certificate {
 }
 
 fn view_change(seat: u16, stable: Option<Certificate>, prepared: Vec<Prepared>) -> ViewChange {
-    let (epoch, view) = (Epoch(3), View(6));
+    let epoch = Epoch(3);
+    let view = View(6);
     ViewChange {
         epoch,
         view,
@@ -92,7 +93,8 @@ fn views_are_changed_as_the_formats_say() {
         hash(&nothing.signing_bytes(&CHAIN)),
         pinned("signed bytes of a view change that has nothing")
     );
-    let (epoch, sequence) = (Epoch(3), Sequence(71));
+    let epoch = Epoch(3);
+    let sequence = Sequence(71);
     let prepared = Prepared {
         proposal: Proposal::null(epoch, sequence),
         certificate: of(Vote {
@@ -124,7 +126,10 @@ fn views_are_changed_as_the_formats_say() {
 
 #[test]
 fn records_and_evidence_have_the_bytes_that_the_formats_say() {
-    let (epoch, view, sequence, signature) = (Epoch(3), View(6), Sequence(70), [0; 64]);
+    let epoch = Epoch(3);
+    let view = View(6);
+    let sequence = Sequence(70);
+    let signature = [0; 64];
     let [prepare, commit, checkpoint] = VoteKind::ALL.map(vote);
     let cast = |vote| SignedVote {
         vote,

@@ -218,7 +218,8 @@ impl Rules<'_> {
         // Without a checkpoint the epoch's base is unknown here. The state machine checks the window against
         // its own base.
         let from = stable.map(|vote| vote.sequence);
-        let (mut last, mut first) = (from, None);
+        let mut last = from;
+        let mut first = None;
         for prepared in &change.prepared {
             let vote = prepared.certificate.vote;
             if vote.epoch != change.epoch || vote.view >= change.view {

@@ -57,9 +57,14 @@ impl Adversary {
     /// Creates an adversary with random behaviour settings.
     pub fn new(chain: wmall_rbft::ChainId, signer: Box<dyn Signer>, rng: &mut Rng) -> Self {
         let mut often = |most: u64| if rng.one_in(3) { 0 } else { 2 + rng.roll(most) };
-        let (omits, equivocates, mutates, replays) = (often(6), often(4), often(10), often(20));
+        let omits = often(6);
+        let equivocates = often(4);
+        let mutates = often(10);
+        let replays = often(20);
         let composes = often(30);
-        let (composer, heard, hides) = (Composer::default(), Vec::new(), rng.one_in(3));
+        let composer = Composer::default();
+        let heard = Vec::new();
+        let hides = rng.one_in(3);
         Self {
             chain,
             signer,

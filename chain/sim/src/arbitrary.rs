@@ -180,7 +180,8 @@ impl Any<'_> {
     }
 
     fn new_view(&mut self) -> NewView {
-        let (epoch, view) = (Epoch(self.epoch), View(self.near(self.view)));
+        let epoch = Epoch(self.epoch);
+        let view = View(self.near(self.view));
         let changes = (0..self.size - (self.size - 1) / 3)
             .map(|seat| {
                 let change = self.change(view, Seat(seat as u16));
@@ -267,7 +268,8 @@ impl Any<'_> {
                 persisted: sequence,
             },
             8 => {
-                let (view, seat) = (View(self.near(self.view.saturating_add(1))), self.seat());
+                let view = View(self.near(self.view.saturating_add(1)));
+                let seat = self.seat();
                 Message::ViewChange(self.change(view, seat))
             }
             9 => Message::NewView(self.new_view()),

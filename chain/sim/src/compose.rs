@@ -60,7 +60,8 @@ struct Author<'a> {
 
 impl Author<'_> {
     fn vote(&self, kind: VoteKind, view: View, proposal: &Proposal) -> SignedVote {
-        let (epoch, sequence) = (proposal.epoch, proposal.sequence);
+        let epoch = proposal.epoch;
+        let sequence = proposal.sequence;
         let vote = Vote {
             epoch,
             kind,
@@ -137,9 +138,11 @@ impl Composer {
 
     /// Returns the prepared certificates that it can form from the received votes plus its own.
     fn proves(&self, by: &Author<'_>) -> impl Iterator<Item = Prepared> {
-        let (size, quorum) = (by.at.set.size(), by.at.set.quorum());
+        let size = by.at.set.size();
+        let quorum = by.at.set.quorum();
         self.proposals.iter().flat_map(move |proposal| {
-            let (epoch, digest) = (proposal.epoch, proposal.digest(by.chain));
+            let epoch = proposal.epoch;
+            let digest = proposal.digest(by.chain);
             let range = (epoch, View(0), Sequence(0), Digest([0; 32]))..;
             let of_this = self
                 .prepares
@@ -199,10 +202,8 @@ impl Composer {
             1 => self.vote(&by, rng),
             2 => Some(self.checkpoint(&by, rng)),
             3 => {
-                let (view, stable) = (
-                    View(at.view.0 + rng.roll(3)),
-                    any(&self.stables, rng).cloned(),
-                );
+                let view = View(at.view.0 + rng.roll(3));
+                let stable = any(&self.stables, rng).cloned();
                 Some(Message::ViewChange(self.change(&by, view, stable, 3, rng)))
             }
             4 => self.new_view(&by, rng),
@@ -383,7 +384,8 @@ impl Composer {
         if let Some((_, proof)) = any(&self.committed, rng)
             && let Some((other, _)) = any(&self.committed, rng)
         {
-            let (proposal, committed) = (other.clone(), Some(proof.clone()));
+            let proposal = other.clone();
+            let committed = Some(proof.clone());
             let bogus = PqcEntry {
                 proposal,
                 committed,

@@ -89,7 +89,8 @@ impl World {
         self.trace(|| format!("{index} crashes"));
         // Nodes that lost their disks and adversaries together must not exceed F. More would need an
         // operator.
-        let (set, seats) = (&self.genesis.0, 0..self.report.size);
+        let set = &self.genesis.0;
+        let seats = 0..self.report.size;
         let faulty = self.nodes[seats].iter().filter(|n| n.byzantine).count() + self.silent.len();
         let forgets = self.mix.amnesia && faulty < set.faulty() && rng.one_in(2);
         if forgets && index < self.report.size && !self.silent.contains(&index) {

@@ -162,7 +162,8 @@ impl Watch {
         chain: &ChainId,
         batches: &BTreeMap<Digest, Batch>,
     ) {
-        let (proposal, certificate) = (&block.proposal, &block.certificate);
+        let proposal = &block.proposal;
+        let certificate = &block.certificate;
         let digest = proposal.digest(chain);
         let first = *self.blocks.entry(proposal.sequence).or_insert(digest);
         if first != digest {

@@ -88,7 +88,8 @@ pub struct Ledger {
 impl Ledger {
     /// Returns the genesis state.
     pub fn new(keys: Vec<PublicKey>, config: Config) -> Self {
-        let (sequence, digest) = (Sequence(0), Digest([0; 32]));
+        let sequence = Sequence(0);
+        let digest = Digest([0; 32]);
         Self {
             sequence,
             digest,

@@ -48,7 +48,8 @@ impl World {
             return;
         }
         node.syncing = node.unsynced.len();
-        let (life, doomed) = (node.life, std::mem::take(&mut node.doomed));
+        let life = node.life;
+        let doomed = std::mem::take(&mut node.doomed);
         let mut rng = self.streams.once(Stream::Node(index));
         let ms = if self.mix.sync_ms == 0 {
             0
@@ -226,11 +227,9 @@ impl World {
         }
         let digest = block.proposal.digest(&self.chain);
         node.ledger.execute(block, &node.batches, &digest);
-        let (sequence, state, change) = (
-            node.ledger.sequence,
-            node.ledger.digest,
-            node.ledger.change.clone(),
-        );
+        let sequence = node.ledger.sequence;
+        let state = node.ledger.digest;
+        let change = node.ledger.change.clone();
         // As in the real ledger, empty and small blocks have checkpoints of their own.
         let is_extra = self.has_extra_checkpoints && block.proposal.batches.len() <= 1;
         if is_extra {
@@ -269,7 +268,8 @@ impl World {
             .roll(self.mix.execute_ms + 1);
         let node = &mut self.nodes[index];
         node.executed_at = node.executed_at.max(self.now) + ms;
-        let (at, life) = (node.executed_at, node.life);
+        let at = node.executed_at;
+        let life = node.life;
         self.at(
             at,
             Event::Executed {
@@ -368,7 +368,8 @@ impl World {
         if let Some(spec) = self.spec.as_mut().filter(|_| !node.byzantine) {
             spec.updates(index, sequence);
         }
-        let (change, done) = (state.change, node.done());
+        let change = state.change;
+        let done = node.done();
         self.step(
             index,
             Input::StateSynced {
@@ -419,7 +420,9 @@ impl World {
             && let Some(replica) = &node.replica
         {
             let mut rng = self.streams.once(Stream::Lie(from));
-            let (view, stable, window) = (replica.view(), replica.stable(), self.config.window());
+            let view = replica.view();
+            let stable = replica.stable();
+            let window = self.config.window();
             let at = Standpoint {
                 set: replica.set(),
                 key: node.key,
@@ -445,7 +448,8 @@ impl World {
             .as_ref()
             .is_some_and(|halves| halves[from] != halves[to]);
         let loss = if self.healed { 0 } else { self.mix.loss };
-        let (link, mut rng) = (from << 8 | to, self.streams.once(Stream::Link(from, to)));
+        let link = from << 8 | to;
+        let mut rng = self.streams.once(Stream::Link(from, to));
         let hushed = !self.healed && self.mix.hushed.contains(&message.kind()) && !rng.one_in(3);
         let cut = self.now < self.cut.1 && !self.healed && (from == self.cut.0 || to == self.cut.0);
         let lost = hushed || rng.one_in(loss);

@@ -71,7 +71,8 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
     let (report, struck) = run_with(&run);
     let violation = report.violation?;
     let kept: BTreeSet<Fault> = struck.into_iter().collect();
-    let (of, mut size) = (kept.len(), kept.len().div_ceil(2));
+    let of = kept.len();
+    let mut size = kept.len().div_ceil(2);
     let mut shrunk = Shrunk {
         run: Run {
             only: Some(kept),
@@ -92,7 +93,8 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
         shrunk.still_fails_with(&rest, ORDERS[0], most);
     }
     while size > 0 && shrunk.runs < most {
-        let (mut at, mut less) = (0, false);
+        let mut at = 0;
+        let mut less = false;
         while at < shrunk.kept().len() && shrunk.runs < most {
             let gone = at..at + size;
             let left = shrunk

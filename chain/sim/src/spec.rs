@@ -222,10 +222,8 @@ impl Spec {
         let Some(set) = self.sets.get(&certificate.vote.epoch.0).cloned() else {
             return;
         };
-        let (said, seats) = (
-            certificate.vote.signing_bytes(&self.chain),
-            certificate.seats(),
-        );
+        let said = certificate.vote.signing_bytes(&self.chain);
+        let seats = certificate.seats();
         let signed: BTreeSet<Seat> = seats
             .zip(&certificate.signatures)
             .filter(|(seat, s)| {
@@ -359,7 +357,8 @@ impl Spec {
     /// Checks that a node executes a block only after seeing a quorum of commits for it.
     pub fn executes(&mut self, node: usize, block: &Committed) {
         self.judged += 1;
-        let (sequence, digest) = (block.proposal.sequence, block.proposal.digest(&self.chain));
+        let sequence = block.proposal.sequence;
+        let digest = block.proposal.digest(&self.chain);
         self.check_certificate(node, &block.certificate);
         let quorum = self.quorum(block.proposal.epoch.0);
         let history = self.history(node);
@@ -533,7 +532,8 @@ impl Spec {
     /// Checks that a `ViewChange` has a prepared certificate for each of the sender's commit votes above its
     /// checkpoint (PBFT section 4.4: the set P).
     fn judge_change(&mut self, node: usize, change: &ViewChange) {
-        let (epoch, view) = (change.epoch.0, change.view.0);
+        let epoch = change.epoch.0;
+        let view = change.view.0;
         let stable = change.stable.as_ref().map_or(0, |c| c.vote.sequence.0);
         let low = stable.max(self.bases.get(&epoch).copied().unwrap_or(0));
         for prepared in &change.prepared {

@@ -41,7 +41,8 @@ impl Stormed {
             checkpoint_interval: rng.pick(&[1, 2, 10]),
             ..Config::default()
         };
-        let (chain, mut disk) = (ChainId(Digest([3; 32])), Durable::new(set));
+        let chain = ChainId(Digest([3; 32]));
+        let mut disk = Durable::new(set);
         if rng.one_in(5) {
             disk.apply(&Record::Amnesia(Nonce(seed)));
         }
@@ -58,7 +59,8 @@ impl Stormed {
             batches: Vec::new(),
         }]
         .into();
-        let (asked, said) = (Nonce(0), BTreeMap::new());
+        let asked = Nonce(0);
+        let said = BTreeMap::new();
         Self {
             chain,
             config,
@@ -78,13 +80,13 @@ impl Stormed {
     /// verification.
     pub fn hear(&mut self) -> (&'static str, bool) {
         self.now += self.rng.roll(100);
-        let (around, epoch, view) = (
-            self.replica.executed().0,
-            self.replica.epoch().0,
-            self.replica.view().0,
-        );
+        let around = self.replica.executed().0;
+        let epoch = self.replica.epoch().0;
+        let view = self.replica.view().0;
         let from = self.keys[self.rng.roll(self.keys.len() as u64) as usize];
-        let (size, asked, rng) = (self.keys.len() as u64, self.asked, &mut self.rng);
+        let size = self.keys.len() as u64;
+        let asked = self.asked;
+        let rng = &mut self.rng;
         let message = Any {
             chain: &self.chain,
             size,
@@ -95,8 +97,10 @@ impl Stormed {
             rng,
         }
         .message(from);
-        let (kind, window) = (message.kind(), self.config.window());
-        let (chain, sets) = (&self.chain, &self.disk.sets);
+        let kind = message.kind();
+        let window = self.config.window();
+        let chain = &self.chain;
+        let sets = &self.disk.sets;
         let rules = Rules {
             chain,
             sets,
@@ -146,7 +150,8 @@ impl Stormed {
                         .collect();
                     self.change = Some(SetChange::new(sequence, keys, rejoined).unwrap());
                 }
-                let (state, change) = (state(sequence), self.change.clone());
+                let state = state(sequence);
+                let change = self.change.clone();
                 self.inputs.push_back(Input::Executed {
                     sequence,
                     state,

@@ -302,7 +302,8 @@ impl World {
         if world.mix.skew_ms > 0 {
             let mut rng = Rng::new(seed.rotate_left(17));
             for node in &mut world.nodes {
-                (node.ahead_ms, node.rate) = (rng.roll(world.mix.skew_ms), 999 + rng.roll(3));
+                node.ahead_ms = rng.roll(world.mix.skew_ms);
+                node.rate = 999 + rng.roll(3);
                 world.report[Count::Skewed] += 1;
             }
         }
@@ -416,8 +417,12 @@ impl World {
             let Some(r) = &node.replica else {
                 return format!("\n  {}: down", node.index);
             };
-            let (member, byzantine) = (r.set().seat_of(&node.key).is_some(), node.byzantine);
-            let (epoch, view, executed, stable) = (r.epoch(), r.view(), r.executed(), r.stable());
+            let member = r.set().seat_of(&node.key).is_some();
+            let byzantine = node.byzantine;
+            let epoch = r.epoch();
+            let view = r.view();
+            let executed = r.executed();
+            let stable = r.stable();
             format!(
                 "\n  {}: {}, epoch {epoch}, view {view}, executed {executed}, stable {stable}, member {member}, adversary {byzantine}, size {}, {}",
                 node.index,
@@ -448,7 +453,8 @@ impl World {
             }
             for other in &members {
                 if let Some(request) = other.taken.iter().find(|r| !node.ledger.done.contains(r)) {
-                    let (epoch, view) = (replica.epoch(), replica.view());
+                    let epoch = replica.epoch();
+                    let view = replica.view();
                     let place = (replica.executed(), replica.stable());
                     return format!(
                         "node {} has not executed request {request} of node {}; epoch {epoch}, view \
@@ -463,7 +469,9 @@ impl World {
 
     pub(super) fn begin(&mut self, index: usize) {
         let secret = self.streams.of(Stream::Node(index)).any();
-        let (chain, config, now) = (self.chain, self.config, self.clock(index));
+        let chain = self.chain;
+        let config = self.config;
+        let now = self.clock(index);
         let node = &mut self.nodes[index];
         let (mut replica, outputs) = node.begin(chain, config, secret, now);
         replica.plant(if node.byzantine { None } else { self.bug });

@@ -32,7 +32,9 @@ const PROGRESS_INTERVAL: u64 = 1_000;
 /// possible.
 fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
     let next = AtomicU64::new(from);
-    let (done, events, found) = (AtomicU64::new(0), AtomicU64::new(0), Mutex::new(Vec::new()));
+    let done = AtomicU64::new(0);
+    let events = AtomicU64::new(0);
+    let found = Mutex::new(Vec::new());
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
     let work = || {
         let mut sums: BTreeMap<usize, Report> = BTreeMap::new();
@@ -96,7 +98,8 @@ fn explain(seed: u64, violation: &str) -> String {
 fn run_one(seed: u64) -> Report {
     match std::env::var("WMALL_ONLY") {
         Ok(list) => {
-            let (order, only) = (number("WMALL_ORDER", 0), Some(Fault::listed(&list)));
+            let order = number("WMALL_ORDER", 0);
+            let only = Some(Fault::listed(&list));
             run_with(&Run {
                 seed,
                 bug: None,
@@ -111,7 +114,8 @@ fn run_one(seed: u64) -> Report {
 
 #[test]
 fn no_seed_breaks_what_must_hold() {
-    let (seeds, from) = (number("WMALL_SEEDS", SEEDS), number("WMALL_FROM", 0));
+    let seeds = number("WMALL_SEEDS", SEEDS);
+    let from = number("WMALL_FROM", 0);
     let started = Instant::now();
     let (sums, found) = run_all(from, seeds);
     let mut all = Report::default();
@@ -156,7 +160,9 @@ fn no_seed_breaks_what_must_hold() {
 fn any_message_is_taken_or_refused_in_any_state() {
     const MESSAGES_PER_REPLICA: u64 = 1_500;
     let messages = number("WMALL_MESSAGES", 600_000);
-    let (mut taken, mut kinds, mut said) = (0u64, BTreeMap::new(), BTreeMap::new());
+    let mut taken = 0u64;
+    let mut kinds = BTreeMap::new();
+    let mut said = BTreeMap::new();
     for life in 0..messages / MESSAGES_PER_REPLICA {
         let mut replica = Stormed::new(life);
         for _ in 0..MESSAGES_PER_REPLICA {
@@ -198,7 +204,8 @@ fn any_message_is_taken_or_refused_in_any_state() {
 #[test]
 #[ignore = "soak: tests the simulator"]
 fn soak_every_planted_bug_is_found() {
-    let (seeds, from) = (number("WMALL_HUNT", HUNT), number("WMALL_FROM", 0));
+    let seeds = number("WMALL_HUNT", HUNT);
+    let from = number("WMALL_FROM", 0);
     let only = std::env::var("WMALL_BUG").unwrap_or_default();
     let bugs: Vec<Bug> = Bug::ALL
         .into_iter()

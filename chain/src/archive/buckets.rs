@@ -80,7 +80,8 @@ impl Buckets {
         chain: &ChainId,
         key_records: Option<Arc<KeyRecords>>,
     ) -> Result<Self, ArchiveError> {
-        let (long, short) = (long_bucket(chain)?, short_bucket(chain)?);
+        let long = long_bucket(chain)?;
+        let short = short_bucket(chain)?;
         Ok(Self {
             store: Client::open(config).await?,
             long,
@@ -449,7 +450,8 @@ impl Buckets {
         if download.length() > room {
             return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
         }
-        let (mut file, (parts, pipe)) = (File::create(path).await?, Pipe::new());
+        let mut file = File::create(path).await?;
+        let (parts, pipe) = Pipe::new();
         let reading = wmall_tasks::blocking(move || read(pipe));
         while let Some(part) = within(download.next()).await? {
             file.write_all(&part).await?;
@@ -497,7 +499,8 @@ impl Buckets {
         before: Sequence,
     ) -> Result<(), ArchiveError> {
         for kind in kinds {
-            let (until, mut after) = (ArchiveName::before(*kind, before)?, None);
+            let until = ArchiveName::before(*kind, before)?;
+            let mut after = None;
             loop {
                 let listing =
                     self.store

@@ -125,7 +125,8 @@ mod tests {
         let segment = |first: u64, last: u64| {
             let manifest =
                 Manifest::new(last, CHUNK_SIZE, vec![ChunkId([last as u8; 32])]).unwrap();
-            let (first, last) = (Sequence(first), Sequence(last));
+            let first = Sequence(first);
+            let last = Sequence(last);
             (
                 ArchiveName {
                     kind: Kind::Segment,

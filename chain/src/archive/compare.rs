@@ -70,7 +70,9 @@ pub(super) async fn compare(
         has_listed,
         has_read,
     };
-    let (mut first, started, mut has_succeeded) = (Some(first), Instant::now(), false);
+    let mut first = Some(first);
+    let started = Instant::now();
+    let mut has_succeeded = false;
     let mut failing_since = started;
     while context.ledger.fork().is_none() {
         let outcome = timeout(TIMEOUT, comparison.run())
@@ -118,14 +120,13 @@ pub(super) async fn compare(
 
 impl Comparison<'_> {
     async fn run(&mut self) -> Result<(), ArchiveError> {
-        (self.has_listed, self.has_read) = (false, false);
+        self.has_listed = false;
+        self.has_read = false;
         self.settle()?;
         let mut failure = None;
         loop {
-            let (stable, newest) = (
-                self.stable(),
-                self.newer.last().map(|c| c.checkpoint.sequence),
-            );
+            let stable = self.stable();
+            let newest = self.newer.last().map(|c| c.checkpoint.sequence);
             // A validator that is far behind needs only the newest of the certificates above it.
             let is_relevant = |name: &ArchiveName| name.last <= stable || Some(name.last) >= newest;
             let is_new = |name: &ArchiveName| is_relevant(name) && !self.seen.has(name);
@@ -176,7 +177,8 @@ impl Comparison<'_> {
             .newer
             .extract_if(.., |certified| certified.checkpoint.sequence <= stable)
         {
-            let (height, hash) = (reached.checkpoint.sequence, reached.checkpoint.block);
+            let height = reached.checkpoint.sequence;
+            let hash = reached.checkpoint.block;
             self.context
                 .ledger
                 .check_final(height, &hash)
@@ -190,7 +192,8 @@ impl Comparison<'_> {
 
     async fn examine(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let certified = read_proof(name, self.buckets).await?.checkpoint;
-        let (height, hash) = (certified.checkpoint.sequence, certified.checkpoint.block);
+        let height = certified.checkpoint.sequence;
+        let hash = certified.checkpoint.block;
         let is_final = height <= self.stable();
         if height <= self.agreed
             || (is_final && self.context.ledger.blocks.is_hash_of(height, &hash)?)
@@ -216,7 +219,8 @@ impl Comparison<'_> {
         let ended = ends
             .iter()
             .filter(|end| end.is_last_of_its_epoch() && end.checkpoint.sequence <= self.agreed);
-        let (oldest, epoch) = (Epoch(ended.count() as u64), certified.checkpoint.epoch);
+        let oldest = Epoch(ended.count() as u64);
+        let epoch = certified.checkpoint.epoch;
         let retired = || ArchiveError::NotProven(format!("epoch {epoch} has ended"));
         if epoch < oldest {
             return Err(retired());

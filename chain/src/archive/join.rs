@@ -36,7 +36,9 @@ impl Archiver {
             self.archived = persisted;
             (self.notify)(ArchiveEvent::Archived(persisted));
         }
-        (self.due, self.due_since, self.tail) = (None, None, None);
+        self.due = None;
+        self.due_since = None;
+        self.tail = None;
         if let Some(start) = self
             .agreed_start()
             .await
@@ -74,7 +76,8 @@ impl Archiver {
             .iter()
             .last()
             .map(ValidatorSet::faulty)?;
-        let (mut asking, mut starts) = (JoinSet::new(), Vec::new());
+        let mut asking = JoinSet::new();
+        let mut starts = Vec::new();
         for peer in self.peers.connected() {
             let peers = self.peers.clone();
             asking.spawn(timeout(SEGMENT_QUERY_TIMEOUT, async move {
@@ -95,11 +98,10 @@ impl Archiver {
     /// Downloads a segment or tail, and adds the blocks that the draft lacks.
     async fn fill_from(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let directory = self.context.ledger.directory.join("archive");
-        let (path, room) = (
-            directory.join("joined"),
-            wmall_runtime::volume::free_bytes(&directory)? / 2,
-        );
-        let (rule, interval) = (self.rule, self.context.ledger.config.checkpoint_interval);
+        let path = directory.join("joined");
+        let room = wmall_runtime::volume::free_bytes(&directory)? / 2;
+        let rule = self.rule;
+        let interval = self.context.ledger.config.checkpoint_interval;
         self.buckets
             .fetch(name, &path, (max_segment_bytes(&rule, interval), room))
             .await?;

@@ -101,7 +101,8 @@ pub(super) struct Keys<'a> {
 impl Keys<'_> {
     /// Lists the records, and reads the new ones.
     async fn list(&self) -> Result<Listed, ArchiveError> {
-        let (mut listed, mut after) = (Listed::default(), None);
+        let mut listed = Listed::default();
+        let mut after = None;
         loop {
             let (page, more) =
                 within(
@@ -212,7 +213,8 @@ impl Keys<'_> {
         ledger: &Ledger,
         height: Sequence,
     ) -> Result<SealKeys, ArchiveError> {
-        let (epochs, mut listed) = (Epochs::of(ledger)?, self.list().await?);
+        let epochs = Epochs::of(ledger)?;
+        let mut listed = self.list().await?;
         // A restore of the store's metadata loses records, and files that can be salvaged still need them.
         for (file, epoch) in self.records.copies() {
             if !listed.files.values().any(|stored| *stored == file) {
@@ -221,10 +223,8 @@ impl Keys<'_> {
                 listed = self.list().await?;
             }
         }
-        let (wanted, own) = (
-            Epoch(epochs.ends.partition_point(|end| *end < height) as u64),
-            self.records.own_key(),
-        );
+        let wanted = Epoch(epochs.ends.partition_point(|end| *end < height) as u64);
+        let own = self.records.own_key();
         let mut known = self.trusted(&listed.files, &epochs);
         for epoch in (0..=wanted.0)
             .map(Epoch)

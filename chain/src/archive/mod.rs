@@ -205,7 +205,8 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         peers,
         epoch,
     };
-    let (buckets, catalog) = (&*buckets, &*catalog);
+    let buckets = &*buckets;
+    let catalog = &*catalog;
     let sealed = Sealed {
         context: &context,
         reader: &reader,
@@ -273,7 +274,9 @@ impl Archiver {
         &mut self,
         step: impl FnOnce(&mut Draft, &Ledger) -> Result<T, ArchiveError> + Send + 'static,
     ) -> Result<T, ArchiveError> {
-        let (known, ledger, time) = (self.draft.take(), self.context.ledger.clone(), self.time);
+        let known = self.draft.take();
+        let ledger = self.context.ledger.clone();
+        let time = self.time;
         let stepped = wmall_tasks::blocking(move || {
             let mut draft = match known {
                 Some(draft) => draft,
@@ -313,7 +316,8 @@ impl Archiver {
                 .sealing_key(&self.context.ledger, stable.next())
                 .await?;
         }
-        let (rule, interval) = (self.rule, self.context.ledger.config.checkpoint_interval);
+        let rule = self.rule;
+        let interval = self.context.ledger.config.checkpoint_interval;
         let extent = self
             .with_draft(move |draft, ledger| {
                 draft.extend(&ledger.blocks, stable, (&rule, interval))
@@ -499,7 +503,8 @@ impl Archiver {
         if name.last >= self.archived || name.kind == Kind::Segment {
             self.context.status.set_gap(ArchivePart::Tail, None);
         }
-        (self.due, self.due_since) = (None, None);
+        self.due = None;
+        self.due_since = None;
         let before = if name.kind == Kind::Tail {
             name.last
         } else {

@@ -49,7 +49,8 @@ async fn follow_end(
     buckets: &Buckets,
     client: &mut LightClient,
 ) -> Result<CertifiedCheckpoint, ArchiveError> {
-    let (bytes, before) = (buckets.read(name, MAX_PROOF).await?, client.newest());
+    let bytes = buckets.read(name, MAX_PROOF).await?;
+    let before = client.newest();
     let end = decode::<CertifiedCheckpoint>(&bytes).ok().filter(|end| {
         end.is_last_of_its_epoch()
             && client.follow(end, &Zip215).is_ok()

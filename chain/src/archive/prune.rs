@@ -58,7 +58,8 @@ impl Sealed<'_> {
             .index
             .as_ref()
             .map_or(needed, |index| Sequence(index.next()));
-        let (first, limit) = (ledger.blocks.first(), needed.min(newest).min(indexed));
+        let first = ledger.blocks.first();
+        let limit = needed.min(newest).min(indexed);
         let segments = std::iter::successors(self.catalog.covering(first), |s| {
             self.catalog.covering(s.last.next())
         });
@@ -87,7 +88,8 @@ impl Sealed<'_> {
             self.buckets.check(&placed).await?;
             self.ensure_certificate(segment).await?;
         }
-        let (ledger, index) = (ledger.clone(), self.index.clone());
+        let ledger = ledger.clone();
+        let index = self.index.clone();
         let pruned = wmall_tasks::blocking(move || {
             // Flush the index first: after a crash, it could not be brought up to date from pruned blocks.
             index.iter().for_each(|index| index.flush());

@@ -40,7 +40,8 @@ pub(crate) struct ArchiveReader {
 
 impl ArchiveReader {
     pub(crate) fn new(store: ClientConfig, ledger: &Ledger, catalog: Arc<Catalog>) -> Self {
-        let (buckets, invalid) = (OnceCell::new(), Mutex::default());
+        let buckets = OnceCell::new();
+        let invalid = Mutex::default();
         Self {
             store,
             chain: ledger.chain,

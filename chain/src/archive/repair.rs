@@ -70,7 +70,8 @@ impl Sealed<'_> {
                 return self.store(&name, &path).await;
             }
         }
-        let (mut next, mut replaced) = (first, known);
+        let mut next = first;
+        let mut replaced = known;
         while next <= last {
             let (name, path) = self
                 .rebuild(directory, self.start_at(next, genesis_time).await?, last)
@@ -119,11 +120,9 @@ impl Sealed<'_> {
         start: SegmentStart,
         last: Sequence,
     ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
-        let (ledger, rule, directory) = (
-            self.context.ledger.clone(),
-            self.rule,
-            directory.to_path_buf(),
-        );
+        let ledger = self.context.ledger.clone();
+        let rule = self.rule;
+        let directory = directory.to_path_buf();
         let rebuilt = wmall_tasks::blocking(move || {
             let mut draft = Draft::begin(&directory, &ledger.chain, start)?;
             let last = match draft.extend(
@@ -138,10 +137,8 @@ impl Sealed<'_> {
             Ok((draft, last))
         });
         let (mut draft, last) = rebuilt.await.map_err(|_| ArchiveError::Ended)??;
-        let (first, key) = (
-            draft.first(),
-            self.buckets.sealing_key(&self.context.ledger, last).await?,
-        );
+        let first = draft.first();
+        let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
         let (path, file) = wmall_tasks::blocking(move || draft.cut(last, key))
             .await
             .map_err(|_| ArchiveError::Ended)??;

@@ -83,7 +83,8 @@ impl Sealed<'_> {
         invalid: &mut NameSet,
     ) -> Result<Scanned, ArchiveError> {
         let mut missing = self.catalog_unknown(end, invalid).await?;
-        let (mut listed, mut oldest_written_ms) = (BTreeSet::new(), None::<u64>);
+        let mut listed = BTreeSet::new();
+        let mut oldest_written_ms = None::<u64>;
         let segments = self
             .buckets
             .between(Kind::Segment, Sequence(1), end)?
@@ -123,10 +124,8 @@ impl Sealed<'_> {
     /// Finds the missing epoch records. A record is expected once a later block is persisted, because it is
     /// written before the first file that has such a block.
     async fn missing_epoch_records(&self) -> Result<Vec<Missing>, ArchiveError> {
-        let (ends, persisted) = (
-            self.context.ledger.state().ends()?,
-            self.context.consensus.persisted(),
-        );
+        let ends = self.context.ledger.state().ends()?;
+        let persisted = self.context.consensus.persisted();
         let recorded = self
             .heights_of(Kind::Epoch, Sequence(ends.len() as u64))
             .await?;
@@ -174,7 +173,8 @@ impl Sealed<'_> {
         end: Sequence,
         invalid: &mut NameSet,
     ) -> Result<Vec<Missing>, ArchiveError> {
-        let (mut next, mut missing) = (Sequence(1), Vec::new());
+        let mut next = Sequence(1);
+        let mut missing = Vec::new();
         while next <= end {
             if let Some(name) = self.catalog.covering(next) {
                 next = name.last.next();
@@ -256,7 +256,8 @@ impl Sealed<'_> {
 
     /// Reads a whole segment, and checks that its blocks are those of the local history.
     async fn verify(&self, name: &ArchiveName) -> Result<(), ArchiveError> {
-        let (chain, blocks) = (self.context.ledger.chain, &self.context.ledger.blocks);
+        let chain = self.context.ledger.chain;
+        let blocks = &self.context.ledger.blocks;
         let wrong =
             || ArchiveError::NotProven(format!("{name} does not contain the chain's blocks"));
         if self.buckets.start_of(name, &chain).await?.first != name.first {

@@ -41,10 +41,8 @@ impl SnapshotFiles {
         snapshot: &LocalSnapshot,
         key: Option<SealKeys>,
     ) -> Result<Self, ArchiveError> {
-        let (mut files, mut index) = (
-            Vec::from_iter(snapshot.files()),
-            snapshot.index.to_bytes(&ledger.chain),
-        );
+        let mut files = Vec::from_iter(snapshot.files());
+        let mut index = snapshot.index.to_bytes(&ledger.chain);
         if let Some(key) = key {
             let snapshots = ledger.snapshots.clone();
             (files, index) = blocking(move || {

@@ -30,8 +30,10 @@ const CHECK: Duration = Duration::from_secs(5);
 /// for an upload of gigabytes.
 pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConfig) {
     let snapshots = context.ledger.snapshots.clone();
-    let (mut heights, mut done) = (context.ledger.subscribe(), Sequence(0));
-    let (mut check_at, mut archived) = (Instant::now() + CHECK, Vec::new());
+    let mut heights = context.ledger.subscribe();
+    let mut done = Sequence(0);
+    let mut check_at = Instant::now() + CHECK;
+    let mut archived = Vec::new();
     let buckets = loop {
         match Buckets::open(&store, &context.ledger).await {
             Ok(buckets) => break buckets,
@@ -51,7 +53,8 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
                 .await
             {
                 Ok(names) => {
-                    (done, archived) = (sequence, names);
+                    done = sequence;
+                    archived = names;
                     context.status.set_gap(ArchivePart::Snapshot, None);
                 }
                 Err(error) => {
@@ -175,7 +178,8 @@ async fn wait_for_turn(
     (sequence, files): (Sequence, &[ArchiveName]),
 ) -> Result<Option<usize>, ArchiveError> {
     let _frame = Frame::enter("waiting for its turn");
-    let (mut since, mut there) = (Instant::now(), 0);
+    let mut since = Instant::now();
+    let mut there = 0;
     // Give up if a newer snapshot has been taken.
     while context
         .ledger
@@ -187,7 +191,8 @@ async fn wait_for_turn(
         while let Some(next) = files.get(there)
             && buckets.find(next).await?.is_some()
         {
-            (there, since) = (there + 1, Instant::now());
+            there = there + 1;
+            since = Instant::now();
         }
         let delay = context.turn(sequence);
         if there == files.len() || delay.is_some_and(|delay| since.elapsed() >= delay) {

@@ -62,7 +62,9 @@ fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
 async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     let mut chain = archived_chain();
     let key_of = |chain: &Chain, i: usize| KeyFile::load(&chain.configs[i].raw.key).unwrap();
-    let (key, heard, own) = (key_of(&chain, 3), queues().0, chain.parts_of(3));
+    let key = key_of(&chain, 3);
+    let heard = queues().0;
+    let own = chain.parts_of(3);
     let stored = |parts: &Parts, digest| parts.batches.get(&digest).map(|held| held.batch.clone());
     let origin = Peers::bind(
         chain.configs[3].raw.listen,
@@ -77,7 +79,8 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
     // Each validator runs alone while it receives its copy, so it cannot get another validator's copy.
     let copies = [1, 2, 3].map(|nonce| sign_again(&chain, &batch, nonce));
     for (i, copy) in copies.iter().enumerate() {
-        let (parts, to) = (chain.start_open(i).await, key_of(&chain, i).public());
+        let parts = chain.start_open(i).await;
+        let to = key_of(&chain, i).public();
         origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
         own.batches.store(batch.digest(), copy.clone(), drop);
         wait_until("the origin has it", || {
@@ -143,7 +146,8 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
     chain.put(0, 0..1).await;
     chain.wait(3, "it knows", |s| s.state == "diverged").await;
     assert_eq!(parts.archive_context().turn(Sequence(1)), None);
-    let (client, anybody) = (chain.client(3).await, Hex([1; 32]));
+    let client = chain.client(3).await;
+    let anybody = Hex([1; 32]);
     for refused in [
         client.account(anybody, None).await.unwrap_err(),
         client.account_proof(anybody).await.unwrap_err(),

@@ -36,7 +36,8 @@ struct Upkeep<'a> {
 /// Runs until the validator stops.
 pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
     let (invalid, oldest_written_ms, scanned_to, prune_error) = Default::default();
-    let (next_scan, backoff) = (Instant::now(), TICK);
+    let next_scan = Instant::now();
+    let backoff = TICK;
     let mut upkeep = Upkeep {
         sealed,
         genesis_time,
@@ -134,9 +135,11 @@ impl Upkeep<'_> {
             .context
             .status
             .set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
-        (self.oldest_written_ms, self.scanned_to) = (scanned.oldest_written_ms, end);
+        self.oldest_written_ms = scanned.oldest_written_ms;
+        self.scanned_to = end;
         if scanned.missing.is_empty() {
-            (self.next_scan, self.backoff) = (Instant::now() + SCAN_INTERVAL, TICK);
+            self.next_scan = Instant::now() + SCAN_INTERVAL;
+            self.backoff = TICK;
         } else {
             self.next_scan = Instant::now() + self.backoff;
             self.backoff = (self.backoff + self.backoff / 2).min(SCAN_INTERVAL);

@@ -76,7 +76,8 @@ impl Engine {
     }
 
     fn is_log_stale(&self, newer: &[CertifiedCheckpoint]) -> bool {
-        let (durable, key) = (self.parts.votes.durable(), self.parts.key.public());
+        let durable = self.parts.votes.durable();
+        let key = self.parts.key.public();
         newer
             .iter()
             .any(|certified| proves_log_stale(durable, &key, certified))
@@ -149,9 +150,12 @@ impl Engine {
         let Some(recovery) = recovery.clone() else {
             return;
         };
-        let (syncer, archive, own) = (syncer.clone(), archive.clone(), own.clone());
+        let syncer = syncer.clone();
+        let archive = archive.clone();
+        let own = own.clone();
         self.tasks.spawn_boxed(async move {
-            let (ledger, status) = (&syncer.ledger, &syncer.consensus);
+            let ledger = &syncer.ledger;
+            let status = &syncer.consensus;
             let is_new = || ledger.state().head().sequence.0 == 0;
             let mut heights = ledger.subscribe();
             let mut is_due = is_new() || status.adopting().is_some();
@@ -199,7 +203,8 @@ pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunE
     else {
         return Ok(());
     };
-    let (mut records, mut last) = (Vec::new(), votes.durable().set.epoch());
+    let mut records = Vec::new();
+    let mut last = votes.durable().set.epoch();
     for end in state.ends()? {
         let Some((base, keys)) = end.checkpoint.next else {
             continue;

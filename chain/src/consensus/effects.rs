@@ -110,7 +110,8 @@ impl Engine {
             peers.send_batch(to, digest);
             return;
         };
-        let (seat, now) = (self.replica.set().seat_of(&key), Instant::now());
+        let seat = self.replica.set().seat_of(&key);
+        let now = Instant::now();
         if self.quotas.allows(seat, now) {
             let bytes = peers.send_batch(to, digest) * batches.length(&digest).unwrap_or(0);
             self.quotas.charge(seat, bytes, now);
@@ -118,7 +119,8 @@ impl Engine {
     }
 
     fn store(&mut self, digest: Digest, batch: Batch) {
-        let (bytes, own) = (batch.payload.len(), self.parts.own.clone());
+        let bytes = batch.payload.len();
+        let own = self.parts.own.clone();
         self.storing += bytes;
         self.parts.batches.store(digest, batch, move |written| {
             let _ = own.send(LocalEvent::BatchStored(digest, bytes, written));
@@ -156,7 +158,9 @@ impl Engine {
             recovery,
             ..
         } = &self.parts;
-        let (syncer, own, recovery) = (syncer.clone(), own.clone(), recovery.clone());
+        let syncer = syncer.clone();
+        let own = own.clone();
+        let recovery = recovery.clone();
         let fetching = async move {
             let outcome = syncer
                 .catch_up(&certificate, recovery.as_deref(), least)
@@ -199,8 +203,13 @@ impl Engine {
             height = %self.replica.executed(), %epoch,
             "restarted consensus from a fetched state"
         );
-        (self.outbox, self.begun, self.parameters_of) = (Outbox::default(), Instant::now(), epoch);
-        (self.written, self.durable, self.syncing, self.to_sync) = (0, 0, None, None);
+        self.outbox = Outbox::default();
+        self.begun = Instant::now();
+        self.parameters_of = epoch;
+        self.written = 0;
+        self.durable = 0;
+        self.syncing = None;
+        self.to_sync = None;
         self.records.clear();
         self.stable.clear();
         self.early.clear();
@@ -255,7 +264,8 @@ impl Engine {
     /// a transaction may expire while the chain is stalled, and only one at a time can take the lane's next
     /// nonce.
     pub(super) fn submit_evidence(&mut self) -> Result<(), RunError> {
-        let (state, epoch) = (self.parts.ledger.state(), self.replica.epoch());
+        let state = self.parts.ledger.state();
+        let epoch = self.replica.epoch();
         let is_old = |evidence: &Evidence| evidence.first.vote.epoch.0 + REMEMBERED < epoch.0;
         let mut open = Vec::new();
         for evidence in std::mem::take(&mut self.evidence) {
@@ -333,7 +343,8 @@ impl Engine {
     }
 
     pub(super) fn show(&self) {
-        let (replica, set) = (&self.replica, self.replica.set());
+        let replica = &self.replica;
+        let set = self.replica.set();
         let doing = match replica.doing() {
             _ if self.parts.ledger.fork().is_some() => "forked",
             _ if self.is_starting => "negotiating",

@@ -145,7 +145,8 @@ mod tests {
         let durable = Durable::new(set.clone());
         let chain = ChainId(Digest([1; 32]));
         let commit = |who: usize, epoch: u64, sequence: u64| {
-            let (epoch, digest) = (Epoch(epoch), Digest([2; 32]));
+            let epoch = Epoch(epoch);
+            let digest = Digest([2; 32]);
             let kind = VoteKind::Commit;
             let vote = Vote {
                 epoch,
@@ -184,7 +185,8 @@ mod tests {
         let change = |who: usize, view: u64| {
             let seat = set.seat_of(&keys[who].public()).unwrap();
             let signature = [0; 64];
-            let (epoch, view) = (Epoch(0), View(view));
+            let epoch = Epoch(0);
+            let view = View(view);
             let change = ViewChange {
                 epoch,
                 view,

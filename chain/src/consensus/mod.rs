@@ -236,15 +236,11 @@ impl Engine {
             while self.tasks.try_join_next().is_some() {}
             self.flush()?;
             self.show();
-            let (mempool, wait, gather_from) = (
-                self.parts.mempool.clone(),
-                self.until_tick(),
-                self.gather_from,
-            );
-            let (has_ready, is_full) = (
-                mempool.has_ready(),
-                self.under_way.len() >= MAX_BATCHES_IN_FLIGHT,
-            );
+            let mempool = self.parts.mempool.clone();
+            let wait = self.until_tick();
+            let gather_from = self.gather_from;
+            let has_ready = mempool.has_ready();
+            let is_full = self.under_way.len() >= MAX_BATCHES_IN_FLIGHT;
             let gather = async {
                 if is_full {
                     std::future::pending().await
@@ -407,7 +403,9 @@ impl Engine {
                 self.stable.push_back((self.written, certificate.clone()));
             }
         }
-        let (count, begun, own) = (records.len() as u64, self.begun, self.parts.own.clone());
+        let count = records.len() as u64;
+        let begun = self.begun;
+        let own = self.parts.own.clone();
         self.parts.votes.append(&records, move |written| {
             let _ = own.send(LocalEvent::VotesSynced(begun, count, written.map(|_| ())));
         });

@@ -41,11 +41,9 @@ impl Pending {
         let mut open = BTreeMap::new();
         for (number, transaction) in transactions.into_iter().enumerate() {
             let unsigned = &transaction.unsigned;
-            let (lane, nonce, end) = (
-                (unsigned.sender, unsigned.lane),
-                unsigned.nonce,
-                unsigned.valid_until_ms,
-            );
+            let lane = (unsigned.sender, unsigned.lane);
+            let nonce = unsigned.nonce;
+            let end = unsigned.valid_until_ms;
             let executed = *self.nonces.entry(lane).or_insert_with(|| next(&lane));
             if nonce < executed || end < now.0 {
                 continue;
@@ -152,7 +150,9 @@ mod tests {
 
     #[test]
     fn batch_is_done_when_all_its_transactions_are_executed_or_expired() {
-        let (one, other, third) = (Digest([1; 32]), Digest([2; 32]), Digest([3; 32]));
+        let one = Digest([1; 32]);
+        let other = Digest([2; 32]);
+        let third = Digest([3; 32]);
         let lane = |sender: u8| (AccountId([sender; 32]), 0);
         let next = |lane: &Lane| if lane.0.0[0] == 1 { 5 } else { 0 };
         let mut pending = Pending::default();

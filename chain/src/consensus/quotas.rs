@@ -41,9 +41,11 @@ mod tests {
 
     #[test]
     fn greedy_peer_is_limited_to_its_own_quota() {
-        let (mut quotas, start) = (Quotas::default(), Instant::now());
+        let mut quotas = Quotas::default();
+        let start = Instant::now();
         let mut mebibytes = |seat, after_ms| {
-            let (now, mut sent) = (start + Duration::from_millis(after_ms), 0);
+            let now = start + Duration::from_millis(after_ms);
+            let mut sent = 0;
             while quotas.allows(seat, now) {
                 quotas.charge(seat, 1 << 20, now);
                 sent += 1;

@@ -48,7 +48,8 @@ impl Engine {
 
     /// Applies the batch limits for the current stable checkpoint to the network and to consensus.
     pub(super) fn allow_batches(&mut self) -> Result<(), RunError> {
-        let (ledger, peers) = (&self.parts.ledger, &self.parts.peers);
+        let ledger = &self.parts.ledger;
+        let peers = &self.parts.peers;
         let stable = Sequence(ledger.heights().stable);
         peers.rules().allow_batches(
             self.bounds.accepted(stable),
@@ -66,7 +67,8 @@ impl Engine {
         let state = self.parts.ledger.state();
         let reader = Reader(&*state);
         self.replica.set_wake_at(reader.wake_at()?);
-        let (seats, change) = (reader.seats()?, reader.change()?);
+        let seats = reader.seats()?;
+        let change = reader.change()?;
         // If consensus is already in the next epoch, the change may be this validator's own completed rejoin.
         if seats.epoch >= self.replica.epoch() {
             self.check_rejoining(change.as_ref())?;
@@ -115,7 +117,9 @@ impl Engine {
     }
 
     fn report_block(&mut self, block: ExecutedBlock) {
-        let (sequence, state, change) = (block.sequence, block.state, block.change.clone());
+        let sequence = block.sequence;
+        let state = block.state;
+        let change = block.change.clone();
         self.parts.metrics.execute(sequence);
         self.replica.set_wake_at(block.wake_at);
         if block.has_checkpoint {
@@ -163,7 +167,8 @@ impl Engine {
         if self.parts.ledger.restored() > self.replica.executed() {
             self.forget_nonces();
         }
-        let (fetched, mut open) = (std::mem::take(&mut self.fetched), BTreeSet::new());
+        let fetched = std::mem::take(&mut self.fetched);
+        let mut open = BTreeSet::new();
         // List all batches first, so that one stored during the loop below is not mistaken for done.
         let all = self.parts.batches.all();
         for digest in self.parts.batches.open_digests() {

@@ -27,7 +27,9 @@ impl Engine {
             .set()
             .seat_of(&self.parts.key.public())
             .is_some();
-        let (ledger, mempool, key) = (&self.parts.ledger, &self.parts.mempool, &self.parts.key);
+        let ledger = &self.parts.ledger;
+        let mempool = &self.parts.mempool;
+        let key = &self.parts.key;
         if !mempool.has_disk_space() {
             // Keep the remaining space for votes and for blocks with other validators' batches.
             self.gather_from = Instant::now() + DISK_FULL_BACKOFF;
@@ -151,7 +153,8 @@ impl Engine {
     pub(super) fn relay(&mut self, transactions: Vec<Transaction>) {
         self.parts.mempool.hand_over(&transactions);
         self.gather_from = Instant::now() + 2 * relay::LIMIT;
-        let (peers, own) = (self.parts.peers.clone(), self.parts.own.clone());
+        let peers = self.parts.peers.clone();
+        let own = self.parts.own.clone();
         self.tasks.spawn_boxed(async move {
             let _ = own.send(LocalEvent::Relayed(relay::relay(peers, transactions).await));
         });

@@ -187,7 +187,9 @@ impl Extender {
             );
             return Err(RunError::Folders(why));
         }
-        let (mut lanes, mut skipped, mut receipts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut lanes = Vec::new();
+        let mut skipped = Vec::new();
+        let mut receipts = Vec::new();
         let mut outcomes = outcomes.into_iter();
         for ((origin, transaction), outcome) in origins
             .into_iter()
@@ -234,7 +236,9 @@ impl Extender {
         let StoredBlock {
             header, receipts, ..
         } = stored;
-        let (sequence, time, batches) = (header.sequence, header.time, proposal.batches.clone());
+        let sequence = header.sequence;
+        let time = header.time;
+        let batches = proposal.batches.clone();
         // The mempool must learn of these transactions before the state shows their nonces as used.
         self.mempool.begin_block(sequence, &receipts);
         let state = self

@@ -210,10 +210,8 @@ impl Worker {
     }
 
     fn execute(&mut self, committed: Committed) -> Result<(), RunError> {
-        let (sequence, next) = (
-            committed.proposal.sequence,
-            self.extender.ledger.state().head().sequence.next(),
-        );
+        let sequence = committed.proposal.sequence;
+        let next = self.extender.ledger.state().head().sequence.next();
         if sequence > next {
             return Err(RunError::Folders(format!(
                 "cannot execute block {sequence}: block {next} is missing"
@@ -223,7 +221,8 @@ impl Worker {
         if sequence < next {
             return Ok(());
         }
-        let (mut opened, mut stored) = (Vec::new(), Vec::new());
+        let mut opened = Vec::new();
+        let mut stored = Vec::new();
         for digest in &committed.proposal.batches {
             // After a restart, an unreadable batch is dropped and fetched from peers again.
             let unreadable =
@@ -251,10 +250,8 @@ impl Worker {
         &self,
         done: impl FnOnce(Result<Sequence, String>) + Send + 'static,
     ) -> Result<(), RunError> {
-        let (ledger, snapshots) = (
-            self.extender.ledger.clone(),
-            self.extender.ledger.snapshots.clone(),
-        );
+        let ledger = self.extender.ledger.clone();
+        let snapshots = self.extender.ledger.snapshots.clone();
         if snapshots.is_taking() {
             done(Err("a snapshot is already in progress".into()));
             return Ok(());
@@ -312,7 +309,8 @@ fn restore_now(
     }: &Extender,
     snapshot: &LocalSnapshot,
 ) -> Result<(), SnapshotError> {
-    let (snapshots, height) = (&ledger.snapshots, snapshot.index.sequence);
+    let snapshots = &ledger.snapshots;
+    let height = snapshot.index.sequence;
     if height <= ledger.state().head().sequence {
         return Ok(());
     }
@@ -336,6 +334,9 @@ fn restore_now(
     ledger.state().tidy();
     ledger.record_restored(height);
     mempool.skip_blocks();
-    ledger.announce(|heights| (heights.executed, heights.stable) = (height.0, height.0));
+    ledger.announce(|heights| {
+        heights.executed = height.0;
+        heights.stable = height.0;
+    });
     Ok(())
 }

@@ -51,10 +51,8 @@ impl Index {
         max: usize,
     ) -> Result<(Page, Option<PlaceView>), StateError> {
         let newest = after_block(stable);
-        let (mut page, mut last) = (
-            Page::new(),
-            filter.before.map_or(newest, |before| before.min(newest)),
-        );
+        let mut page = Page::new();
+        let mut last = filter.before.map_or(newest, |before| before.min(newest));
         for (examined, entry) in self.feed(of, last).enumerate() {
             let (rank, deltas) = entry?;
             if rank.height < filter.from_height {
@@ -118,12 +116,15 @@ impl Index {
         (of, filter): (Feed, ActivityFilter),
         max: usize,
     ) -> Result<ActivityView, StateError> {
-        let (ledger, index, mut indexed) = (reader.ledger.clone(), self.clone(), self.changes());
+        let ledger = reader.ledger.clone();
+        let index = self.clone();
+        let mut indexed = self.changes();
         let stable = ledger.heights().stable;
         drop(tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > stable)).await);
         let select = move || {
             let (page, next) = index.select((of, filter), stable, max)?;
-            let (state, mut balances) = (ledger.state(), Deltas::new());
+            let state = ledger.state();
+            let mut balances = Deltas::new();
             for asset in page.iter().flat_map(|(_, deltas)| deltas.keys()) {
                 let units = match of {
                     Feed::Account(id) => Reader(&*state)
@@ -139,15 +140,14 @@ impl Index {
         drop(
             tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > current.0)).await,
         );
-        let (ranks, first_indexed) = (
-            Vec::from_iter(page.iter().map(|(rank, _)| *rank)),
-            self.first(),
-        );
+        let ranks = Vec::from_iter(page.iter().map(|(rank, _)| *rank));
+        let first_indexed = self.first();
         let changes = reader
             .workers
             .users
             .run(move || self.with_balances((of, &page), current));
-        let (mut changes, mut entries) = (changes.await.map_err(failed)??.into_iter(), Vec::new());
+        let mut changes = changes.await.map_err(failed)??.into_iter();
+        let mut entries = Vec::new();
         for ranks in ranks.chunk_by(|one, other| one.height == other.height) {
             let height = ranks.first().map_or(0, |rank| rank.height);
             let missing =

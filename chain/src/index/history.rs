@@ -35,7 +35,8 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
                 Err(_) => break,
             }
         }
-        let (index, ledger) = (index.clone(), reader.ledger.clone());
+        let index = index.clone();
+        let ledger = reader.ledger.clone();
         let advance = move || index.advance(&ledger.blocks, executed, &leaving);
         if let Ok(Err(error)) = wmall_tasks::blocking(advance).await {
             tracing::error!(name: "new_transactions_are_not_found_by_account_and_topic_it_is_tried_again", %error, "cannot update the transaction index, so account and topic histories lack new \
@@ -74,8 +75,8 @@ impl Index {
             let all = transactions(&block)?;
             for place in places {
                 let at = place.index as usize;
-                let (transaction, receipt) =
-                    (all.get(at), block.receipts.get(at).ok_or_else(missing)?);
+                let transaction = all.get(at);
+                let receipt = block.receipts.get(at).ok_or_else(missing)?;
                 entries.push(EntryView {
                     place: *place,
                     time_ms: block.header.time.0,

@@ -76,10 +76,8 @@ async fn refill_segment(
     let Some(mut reader) = opened? else {
         return Ok(false);
     };
-    let (first, ledger) = (
-        lacking.start.max(reader.start().first.0),
-        blocks.ledger.clone(),
-    );
+    let first = lacking.start.max(reader.start().first.0);
+    let ledger = blocks.ledger.clone();
     if first >= lacking.end {
         return Ok(false);
     }

@@ -145,7 +145,8 @@ fn recipient_entry(event: LedgerEvent) -> Option<Entry> {
 
 /// Returns the index entries for a block.
 fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
-    let (height, mut all) = (block.header.sequence.0, Vec::new());
+    let height = block.header.sequence.0;
+    let mut all = Vec::new();
     let mut transactions = transactions(block)?.into_iter();
     for (index, receipt) in (0..).zip(&block.receipts) {
         let place = ReceiptPosition {
@@ -209,10 +210,8 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
                 .and_then(<[u8]>::first_chunk)
                 .zip(place_of(&key))
             {
-                let (feed, index) = (
-                    feeds::prefix(Feed::Account(AccountId(*id).into())),
-                    place.index | AFTER_SCHEDULED,
-                );
+                let feed = feeds::prefix(Feed::Account(AccountId(*id).into()));
+                let index = place.index | AFTER_SCHEDULED;
                 changes.insert(
                     feeds::key(&feed, PlaceView { index, ..place }),
                     Some(encode(&Deltas::new())),
@@ -289,7 +288,8 @@ impl Index {
         let mut changes = Changes::new();
         if next < oldest {
             // All indexed blocks are too old, or a snapshot restore has left a gap.
-            (first, next) = (oldest, oldest);
+            first = oldest;
+            next = oldest;
             self.blocks.send_replace((first, next));
             self.store.clear().map_err(|e| failed(&e))?;
         } else {
@@ -462,7 +462,8 @@ impl Index {
     ) -> impl Iterator<Item = Result<(PlaceView, Deltas), StateError>> {
         const STEP: usize = 128;
         let prefix = feeds::prefix(of);
-        let (mut after, mut page) = (feeds::key(&prefix, before), Vec::new().into_iter());
+        let mut after = feeds::key(&prefix, before);
+        let mut page = Vec::new().into_iter();
         let entries = std::iter::from_fn(move || {
             if page.len() == 0 {
                 match self.store.scan(&prefix, Some(&after), STEP) {
@@ -565,7 +566,8 @@ mod tests {
     #[test]
     fn format_2_index_is_migrated_and_finds_an_account_by_its_prefix() {
         let directory = tempfile::tempdir().unwrap();
-        let (id, mut alias) = ([5; 32], [5; 32]);
+        let id = [5; 32];
+        let mut alias = [5; 32];
         alias[31] = 0;
         let key =
             |id: [u8; 32], height: u64| [&b"a"[..], &id, &height.to_be_bytes(), &[0; 4]].concat();
@@ -618,7 +620,8 @@ mod tests {
 
     #[test]
     fn the_last_blocks_are_found_by_id_account_and_topic() {
-        let (directory, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
+        let directory = tempfile::tempdir().unwrap();
+        let chain = ChainId(Digest([7; 32]));
         let keys: Vec<KeyFile> = (0..3).map(|_| KeyFile::generate().unwrap()).collect();
         let blocks = BlockLog::open(directory.path(), Arc::new(SimDisk::new()), &chain, || {
             None::<std::iter::Empty<_>>
@@ -638,13 +641,11 @@ mod tests {
             }
         };
         let heights = |index: &Index, subject: &Subject, from: u64| -> Vec<u64> {
-            let (mut found, mut next) = (
-                Vec::new(),
-                PlaceView {
-                    height: from,
-                    index: 0,
-                },
-            );
+            let mut found = Vec::new();
+            let mut next = PlaceView {
+                height: from,
+                index: 0,
+            };
             while next.height <= 290 {
                 let (places, after) = index.places(subject, (next, 290), 7).unwrap();
                 assert!(after > next, "it goes on");
@@ -656,10 +657,8 @@ mod tests {
         all.iter()
             .for_each(|block| blocks.finish(blocks.begin(block).unwrap()).unwrap());
         let account = Subject::Account(Hex::from(keys[1].account()));
-        let (even, mine): (Vec<u64>, Vec<u64>) = (
-            (201..=290).filter(|h| h % 2 == 0).collect(),
-            (201..=290).filter(|h| h % 3 == 1).collect(),
-        );
+        let even: Vec<u64> = (201..=290).filter(|h| h % 2 == 0).collect();
+        let mine: Vec<u64> = (201..=290).filter(|h| h % 3 == 1).collect();
         for steps in [vec![50, 60, 180, 300], vec![300]] {
             let _ = std::fs::remove_dir_all(directory.path().join("transactions"));
             let index = Index::open(directory.path(), 100).unwrap();

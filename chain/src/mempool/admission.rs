@@ -272,10 +272,8 @@ mod tests {
     #[test]
     fn concurrent_submissions_of_one_transaction_both_succeed() {
         let chain = Chain::new(4);
-        let (mempool, transaction) = (
-            chain.parts_of(0).mempool.clone(),
-            decode::<Transaction>(&chain.record(0).0).unwrap(),
-        );
+        let mempool = chain.parts_of(0).mempool.clone();
+        let transaction = decode::<Transaction>(&chain.record(0).0).unwrap();
         let id = transaction.unsigned.id();
         // Simulates two calls that both looked the transaction up before either recorded it.
         for _ in 0..2 {

@@ -114,8 +114,11 @@ pub(crate) struct Pool {
 impl Pool {
     /// Creates an empty pool for at most `max` transactions.
     pub(crate) fn new(max: usize) -> Self {
-        let (sources, lanes) = (BTreeMap::new(), BTreeMap::new());
-        let (queue, gapped, deferred) = (VecDeque::new(), BTreeSet::new(), Vec::new());
+        let sources = BTreeMap::new();
+        let lanes = BTreeMap::new();
+        let queue = VecDeque::new();
+        let gapped = BTreeSet::new();
+        let deferred = Vec::new();
         Self {
             max,
             count: 0,
@@ -141,9 +144,11 @@ impl Pool {
     }
 
     fn enter(&mut self, lane: Lane, entry: Entry) {
-        (self.count, self.bytes) = (self.count + 1, self.bytes + entry.bytes);
+        self.count = self.count + 1;
+        self.bytes = self.bytes + entry.bytes;
         let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
-        (*count, *bytes) = (*count + 1, *bytes + entry.bytes);
+        *count = *count + 1;
+        *bytes = *bytes + entry.bytes;
         let nonce = entry.transaction.unsigned.nonce;
         let waiting = self.lanes.entry(lane).or_default();
         waiting.under_way.remove(&nonce);
@@ -153,9 +158,11 @@ impl Pool {
 
     /// Updates the totals after an entry was removed from its lane.
     fn left(&mut self, entry: &Entry) {
-        (self.count, self.bytes) = (self.count - 1, self.bytes - entry.bytes);
+        self.count = self.count - 1;
+        self.bytes = self.bytes - entry.bytes;
         if let Some((count, bytes)) = self.sources.get_mut(&entry.source) {
-            (*count, *bytes) = (*count - 1, *bytes - entry.bytes);
+            *count = *count - 1;
+            *bytes = *bytes - entry.bytes;
             if *count == 0 {
                 self.sources.remove(&entry.source);
             }
@@ -171,7 +178,8 @@ impl Pool {
         source: &Source,
     ) -> Result<Vec<TransactionId>, Refused> {
         let unsigned = &transaction.unsigned;
-        let (lane, nonce) = ((unsigned.sender, unsigned.lane), unsigned.nonce);
+        let lane = (unsigned.sender, unsigned.lane);
+        let nonce = unsigned.nonce;
         let bytes = encode(&transaction).len();
         let (count, held) = self.sources.get(source).copied().unwrap_or_default();
         if source.0.is_some()
@@ -281,7 +289,8 @@ impl Pool {
     /// Ignores the capacity limits.
     pub(crate) fn put_back(&mut self, transaction: Transaction) {
         let unsigned = &transaction.unsigned;
-        let (lane, nonce) = ((unsigned.sender, unsigned.lane), unsigned.nonce);
+        let lane = (unsigned.sender, unsigned.lane);
+        let nonce = unsigned.nonce;
         if self.has(&lane, nonce) {
             // The sender has already submitted a replacement.
             return;
@@ -312,7 +321,8 @@ impl Pool {
     pub(crate) fn rewind_lane(&mut self, lane: &Lane, nonce: u64, next: u64) {
         let waiting = self.lanes.entry(*lane).or_default();
         waiting.under_way.remove(&nonce);
-        (waiting.next, waiting.executed) = (next, next);
+        waiting.next = next;
+        waiting.executed = next;
         self.enqueue(*lane);
     }
 
@@ -366,7 +376,9 @@ impl Pool {
     /// Removes and returns ready transactions, lane by lane, until the batch reaches `max_bytes`.
     pub(crate) fn take(&mut self, max_bytes: usize, now: Time) -> Vec<Transaction> {
         // The payload has an 8-byte count, and an 8-byte length before each transaction.
-        let (mut taken, mut bytes, mut is_full) = (Vec::new(), 8, false);
+        let mut taken = Vec::new();
+        let mut bytes = 8;
+        let mut is_full = false;
         // Deferred lanes that have had their turn go last.
         let mut served = Vec::new();
         while !is_full && let Some(lane) = self.queue.pop_front() {

@@ -95,7 +95,8 @@ impl Tracker {
             valid_until_ms,
             ..
         } = transaction;
-        let (stage, lane) = (Stage::Pending, (sender, lane));
+        let stage = Stage::Pending;
+        let lane = (sender, lane);
         if !claims.is_empty() {
             self.claimants.insert((lane, nonce, id));
         }

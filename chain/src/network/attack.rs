@@ -30,7 +30,8 @@ pub async fn attack(
         .seat_of(&key.public())
         .ok_or("the key is not in the genesis validator set")?;
     let vote = |sequence: u64, digest: u8| {
-        let (kind, digest) = (VoteKind::Commit, Digest([digest; 32]));
+        let kind = VoteKind::Commit;
+        let digest = Digest([digest; 32]);
         let vote = Vote {
             epoch: Epoch(0),
             kind,
@@ -68,7 +69,9 @@ pub async fn attack(
 
 /// Builds a `NewView` of the maximum message size. It decodes, but fails verification.
 fn longest_view(seat: Seat) -> Bytes {
-    let (epoch, view, signature) = (Epoch(0), View(1), [0; 64]);
+    let epoch = Epoch(0);
+    let view = View(1);
+    let signature = [0; 64];
     let change = ViewChange {
         epoch,
         view,

@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn batch_retransmissions_back_off() {
-        let (mut queue, start) = (BatchQueue::default(), Instant::now());
+        let mut queue = BatchQueue::default();
+        let start = Instant::now();
         let is_sent = |second: &u64| {
             let now = start + Duration::from_secs(*second);
             (0..3).for_each(|_| _ = queue.push(digest(0), now));
@@ -111,7 +112,8 @@ mod tests {
 
     #[test]
     fn a_batch_that_the_peer_has_by_now_is_not_sent() {
-        let (mut queue, now) = (BatchQueue::default(), Instant::now());
+        let mut queue = BatchQueue::default();
+        let now = Instant::now();
         assert!((0..4).all(|n| queue.push(digest(n), now)));
         assert_eq!(queue.pop(now), Some(digest(0)));
         queue.withdraw(&[0, 2, 9].map(digest));
@@ -124,7 +126,8 @@ mod tests {
 
     #[test]
     fn a_peer_that_reads_nothing_or_reports_nothing_takes_bounded_memory() {
-        let (mut queue, now) = (BatchQueue::default(), Instant::now());
+        let mut queue = BatchQueue::default();
+        let now = Instant::now();
         assert_eq!(
             (0..2 * MAX_TRACKED_BATCHES)
                 .filter(|n| queue.push(digest(*n), now))

@@ -52,7 +52,8 @@ impl Callers {
             None if is_exempt(&key) => {}
             None => self.make_room(source, is_exempt)?,
         }
-        let (evicted, share) = (CancellationToken::new(), Share::new_for_peer());
+        let evicted = CancellationToken::new();
+        let share = Share::new_for_peer();
         let caller = Arc::new(Caller {
             process,
             source,

@@ -80,12 +80,11 @@ mod tests {
 
     #[tokio::test]
     async fn many_requests_from_one_address_do_not_starve_others() {
-        let (follower_limits, (answered, mut order)) = (
-            Arc::new(FollowerLimits::new()),
-            tokio::sync::mpsc::unbounded_channel(),
-        );
+        let follower_limits = Arc::new(FollowerLimits::new());
+        let (answered, mut order) = tokio::sync::mpsc::unbounded_channel();
         for host in [1; 20].into_iter().chain([2]) {
-            let (follower_limits, answered) = (follower_limits.clone(), answered.clone());
+            let follower_limits = follower_limits.clone();
+            let answered = answered.clone();
             tokio::spawn(async move {
                 let response = async { answered.send(host).ok().map(|()| vec![0; 1 << 20]) };
                 follower_limits

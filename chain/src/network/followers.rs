@@ -150,7 +150,8 @@ mod tests {
     #[test]
     fn unlisted_peer_never_relays_past_rpc_tokens() {
         let chain = Chain::new(4);
-        let (handles, validator) = (chain.parts_of(0).network(), chain.genesis.validators[1].key);
+        let handles = chain.parts_of(0).network();
+        let validator = chain.genesis.validators[1].key;
         let access = |open, has_rpc_tokens| {
             let config = Mutex::new(FollowersConfig {
                 allow: vec![Hex([1; 32])],

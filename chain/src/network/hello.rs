@@ -70,7 +70,9 @@ impl Introduction {
         end: End,
         stream: &mut SendStream,
     ) -> Result<(), String> {
-        let (chain, key, process) = (self.chain.0.0, self.key.public(), self.process);
+        let chain = self.chain.0.0;
+        let key = self.key.public();
+        let process = self.process;
         let mut hello = Hello {
             chain,
             key,

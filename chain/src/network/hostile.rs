@@ -28,7 +28,8 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
             .put(round as usize % 3, round * 10..round * 10 + 10)
             .await;
     }
-    let (client, topic) = (chain.client(0).await, Subject::Topic("equivocation".into()));
+    let client = chain.client(0).await;
+    let topic = Subject::Topic("equivocation".into());
     let recorded = async {
         while client
             .history(topic.clone(), PlaceView::default(), 1)
@@ -53,7 +54,8 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
 #[tokio::test]
 async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
     let chain = Chain::new(4);
-    let (raw, (to_engine, mut heard)) = (&chain.configs[0].raw, queues());
+    let raw = &chain.configs[0].raw;
+    let (to_engine, mut heard) = queues();
     let key = KeyFile::load(&raw.key).unwrap();
     let peers = Peers::bind(
         raw.listen,

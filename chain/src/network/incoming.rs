@@ -114,13 +114,13 @@ impl Peers {
         connection: &Connection,
         (from, share): (PublicKey, &Share),
     ) {
-        let (mut tasks, turn) = (
-            tokio::task::JoinSet::new(),
-            Arc::new(tokio::sync::Mutex::new(())),
-        );
+        let mut tasks = tokio::task::JoinSet::new();
+        let turn = Arc::new(tokio::sync::Mutex::new(()));
         let address = source(connection.remote_address().ip());
         loop {
-            let (this, turn, share) = (self.clone(), turn.clone(), share.clone());
+            let this = self.clone();
+            let turn = turn.clone();
+            let share = share.clone();
             tokio::select! {
                 stream = connection.accept_uni() => {
                     let Ok(stream) = stream else { return };
@@ -159,7 +159,8 @@ impl Peers {
         let class = Class::of(class[0]).ok_or("unknown stream class")?;
         // Limit the bytes from this stream that wait for the engine. A single message may exceed the limit.
         let window = self.socket.window() as usize;
-        let (mut rejected, room) = (0, Arc::new(Semaphore::new(window)));
+        let mut rejected = 0;
+        let room = Arc::new(Semaphore::new(window));
         loop {
             let bytes = match read_message(&mut stream, (class, self.has_seat(&from))).await {
                 Ok(bytes) => bytes,
@@ -204,7 +205,9 @@ impl Peers {
         (from, class, share): (PublicKey, Class, &Share),
         bytes: Vec<u8>,
     ) -> Result<PeerEvent, String> {
-        let (handles, workers, length) = (self.handles.clone(), &self.handles.workers, bytes.len());
+        let handles = self.handles.clone();
+        let workers = &self.handles.workers;
+        let length = bytes.len();
         let work = move || check(&handles, (from, class), &bytes);
         let checked = match class {
             _ if length <= MAX_INLINE_CHECK_BYTES => return work(),
@@ -286,11 +289,10 @@ mod tests {
     #[test]
     fn a_batch_with_one_bad_transaction_is_refused() {
         let chain = Chain::new(4);
-        let (handles, id) = (chain.parts_of(0).network(), chain.genesis.id());
-        let (peer, user) = (
-            KeyFile::load(&chain.configs[1].raw.key).unwrap(),
-            KeyFile::generate().unwrap(),
-        );
+        let handles = chain.parts_of(0).network();
+        let id = chain.genesis.id();
+        let peer = KeyFile::load(&chain.configs[1].raw.key).unwrap();
+        let user = KeyFile::generate().unwrap();
         let body = || wmall_ledger::Body {
             module: 2,
             payload: vec![1],
@@ -313,14 +315,16 @@ mod tests {
         assert!(with(&|t| t.unsigned.nonce = 9).contains("signature"));
         assert!(with(&|t| t.signatures.clear()).contains("signatures"));
         let malleated = with(&|t| {
-            let (mut carry, second) = (0, &mut t.signatures[0].signature[32..]);
+            let mut carry = 0;
+            let second = &mut t.signatures[0].signature[32..];
             for (at, byte) in second.iter_mut().enumerate() {
                 let order = ORDER
                     .get(at)
                     .copied()
                     .unwrap_or(if at == 31 { 0x10 } else { 0 });
                 let sum = u16::from(*byte) + u16::from(order) + carry;
-                (*byte, carry) = (sum as u8, sum >> 8);
+                *byte = sum as u8;
+                carry = sum >> 8;
             }
         });
         assert!(malleated.contains("signature"), "{malleated}");

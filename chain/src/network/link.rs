@@ -51,10 +51,8 @@ impl Link {
         max_bytes: usize,
     ) -> Self {
         let (batches, added, refused_as_twin) = Default::default();
-        let (votes, connection) = (
-            Mutex::new(VoteQueue::new(max_bytes)),
-            watch::Sender::new(None),
-        );
+        let votes = Mutex::new(VoteQueue::new(max_bytes));
+        let connection = watch::Sender::new(None);
 
         Self {
             key,

@@ -171,8 +171,11 @@ impl Peers {
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
             links.entry(*key).or_insert_with(|| {
                 let link = Arc::new(self.new_link(*key, budget::vote_queue(peers)));
-                let (dialing, socket) = (link.clone(), self.socket.clone());
-                let (at, own, this) = (addresses.clone(), self.own.clone(), self.clone());
+                let dialing = link.clone();
+                let socket = self.socket.clone();
+                let at = addresses.clone();
+                let own = self.own.clone();
+                let this = self.clone();
                 let task = wmall_tasks::spawn(async move {
                     tokio::join!(
                         dialing.run(socket, &at, own),
@@ -208,7 +211,8 @@ impl Peers {
     /// Reads what a peer sends back on the connection that this node opened. That is how a follower receives
     /// messages.
     async fn read_outgoing_connection(self: &Arc<Self>, link: &Link) {
-        let (mut connections, share) = (link.connections(), Share::new_for_peer());
+        let mut connections = link.connections();
+        let share = Share::new_for_peer();
         loop {
             let connection = connections.borrow_and_update().clone();
             if let Some(connection) = connection {
@@ -242,7 +246,8 @@ impl Peers {
             ("followers", followers),
         ]
         .map(|(name, queue)| {
-            let (max, left) = (queue.max_capacity() as u64, queue.capacity() as u64);
+            let max = queue.max_capacity() as u64;
+            let left = queue.capacity() as u64;
             (name, max - left, max)
         })
     }

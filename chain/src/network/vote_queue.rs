@@ -202,7 +202,8 @@ mod tests {
 
     #[test]
     fn identical_large_message_is_delayed_but_a_new_one_is_not() {
-        let (mut queue, start) = (VoteQueue::new(3 * MAX_SMALL_MESSAGE), Instant::now());
+        let mut queue = VoteQueue::new(3 * MAX_SMALL_MESSAGE);
+        let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
         let wish = |byte| [long(byte, Kind::ViewChange)];
         let is_sent = |second: &u64| sent(&mut queue, &wish(1), at(*second)) == [1];
@@ -220,7 +221,8 @@ mod tests {
 
     #[test]
     fn the_oldest_go_from_a_full_queue_and_one_message_always_fits() {
-        let (mut queue, now) = (VoteQueue::new(10), Instant::now());
+        let mut queue = VoteQueue::new(10);
+        let now = Instant::now();
         assert_eq!(
             sent(&mut queue, &[plain(1, 5), plain(2, 5), plain(3, 5)], now),
             [2, 3]

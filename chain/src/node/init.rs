@@ -70,7 +70,8 @@ fn at(path: &Path) -> impl FnOnce(std::io::Error) -> InitError + '_ {
 
 /// Creates the validator's data directory, and its key if there is none. Returns the public key.
 pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
-    let (directory, key_path) = (&config.raw.data_dir, &config.raw.key);
+    let directory = &config.raw.data_dir;
+    let key_path = &config.raw.key;
     if InitRecord::exists(directory) && !options.rejoin {
         return Err(InitError::Exists(directory.display().to_string()));
     }
@@ -105,7 +106,8 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
 
 /// Moves the vote log to `votes.former` for later inspection, replacing any log that is already there.
 pub(crate) fn move_vote_log_aside(directory: &Path) -> std::io::Result<()> {
-    let (votes, aside) = (directory.join(DIRECTORY), directory.join("votes.former"));
+    let votes = directory.join(DIRECTORY);
+    let aside = directory.join("votes.former");
     if !votes.exists() {
         return Ok(());
     }

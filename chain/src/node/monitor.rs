@@ -17,7 +17,8 @@ type Problem = (&'static str, Option<String>);
 
 /// Runs until the validator stops.
 pub(crate) async fn monitor(api: Api) {
-    let (mut height, mut halted_checks) = (0, 0u32);
+    let mut height = 0;
+    let mut halted_checks = 0u32;
     let mut active = BTreeSet::new();
     loop {
         tokio::time::sleep(INTERVAL).await;

@@ -24,10 +24,8 @@ use crate::error::RunError;
 pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let directory = &config.raw.data_dir;
     let _lock = FolderLock::acquire(directory)?;
-    let (key, genesis) = (
-        KeyFile::load(&config.raw.key)?,
-        GenesisFiles::new(&config.raw.genesis).load()?,
-    );
+    let key = KeyFile::load(&config.raw.key)?;
+    let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let Opened {
         parts, mut votes, ..
     } = open(config, &real_disks(directory), &key, &genesis)?;

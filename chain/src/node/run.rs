@@ -49,11 +49,13 @@ pub(crate) async fn run_on(
 ) -> Result<(), RunError> {
     let key = KeyFile::load(&config.raw.key)?;
     let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
-    let (rule, time) = (genesis.archive, genesis.time);
+    let rule = genesis.archive;
+    let time = genesis.time;
     let store = archive_store(&config, &genesis)?;
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
-    let (own_key, settings) = (key.clone(), config.clone());
+    let own_key = key.clone();
+    let settings = config.clone();
     // Opening may replay many blocks, so it runs on a blocking thread.
     let opened = wmall_tasks::blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
     let Opened {
@@ -64,8 +66,10 @@ pub(crate) async fn run_on(
     } = opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
     let _ = inside.send(Arc::downgrade(&parts));
 
-    let ((own, own_events), (to_engine, heard)) = (mpsc::unbounded_channel(), queues());
-    let (address, chain) = (config.raw.listen, parts.ledger.chain);
+    let (own, own_events) = mpsc::unbounded_channel();
+    let (to_engine, heard) = queues();
+    let address = config.raw.listen;
+    let chain = parts.ledger.chain;
     let followers = followers(&config, is_closed, &parts);
     let peers = Peers::bind(address, key.clone(), parts.network(), to_engine, followers);
     let peers = peers.map_err(|why| RunError::Listen { address, why })?;
@@ -110,12 +114,10 @@ pub(crate) async fn run_on(
         .zip(store)
         .zip(catalog)
         .map(|((rule, store), catalog)| {
-            let (peers, clock, reader, index) = (
-                peers.clone(),
-                parts.clock.clone(),
-                reader.clone(),
-                parts.index.clone(),
-            );
+            let peers = peers.clone();
+            let clock = parts.clock.clone();
+            let reader = reader.clone();
+            let index = parts.index.clone();
             let settings = ArchiveSettings {
                 rule,
                 time,

@@ -36,10 +36,8 @@ pub fn take_snapshot(config: &Config) -> Result<Sequence, RunError> {
 /// Takes the snapshot directly from the data directory of a stopped validator.
 fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
-    let (key, genesis) = (
-        KeyFile::load(&config.raw.key)?,
-        GenesisFiles::new(&config.raw.genesis).load()?,
-    );
+    let key = KeyFile::load(&config.raw.key)?;
+    let genesis = GenesisFiles::new(&config.raw.genesis).load()?;
     let ledger = open(config, &real_disks(&config.raw.data_dir), &key, &genesis)?
         .parts
         .ledger

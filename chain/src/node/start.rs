@@ -77,7 +77,8 @@ pub(crate) fn open(
     genesis: &Genesis,
 ) -> Result<Opened, RunError> {
     let disk = |log| disks(log).map_err(|e| log_error(log, e.into()));
-    let (directory, chain) = (&config.raw.data_dir, genesis.id());
+    let directory = &config.raw.data_dir;
+    let chain = genesis.id();
     let mut born = InitRecord::read(directory, key, &chain)?;
     let keys = genesis
         .validators
@@ -151,7 +152,8 @@ pub(crate) fn open(
     );
     let ledger =
         Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
-    let (consensus, clock) = (Arc::<ConsensusStatus>::default(), Arc::new(Clock::new()));
+    let consensus = Arc::<ConsensusStatus>::default();
+    let clock = Arc::new(Clock::new());
     let capacity = config.raw.pool_transactions;
     let mempool = Mempool::new(
         capacity,
@@ -340,7 +342,8 @@ fn open_state(
 /// Loads the receipts of recent blocks into the mempool's tracker. Without them, a client that resubmits a
 /// transaction after the restart would be told that its nonce is used.
 fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
-    let (mut recalled, mut bytes) = (Vec::new(), 0);
+    let mut recalled = Vec::new();
+    let mut bytes = 0;
     let mut height = ledger.state().head().sequence;
     while height > Sequence(0) && recalled.len() < RECALLED_BLOCKS && bytes < RECALLED_BYTES {
         // This is only a convenience for clients, so an unreadable block does not prevent startup.
@@ -359,7 +362,8 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
 
 /// Replays the block log until the state reaches the stable checkpoint, where consensus starts.
 fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
-    let (ledger, low) = (&extender.ledger, durable.low());
+    let ledger = &extender.ledger;
+    let low = durable.low();
     loop {
         let next = ledger.state().head().sequence.next();
         if next > low {
@@ -389,6 +393,9 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
         ledger.state_mut().make_stable(stable)?;
     }
     let executed = low.0;
-    ledger.announce(|heights| (heights.executed, heights.stable) = (executed, executed));
+    ledger.announce(|heights| {
+        heights.executed = executed;
+        heights.stable = executed;
+    });
     Ok(())
 }

@@ -447,7 +447,8 @@ impl ChainApiServer for Api {
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {
         self.check_state().map_err(unreadable)?;
-        let (state, connected) = (self.node.ledger.state(), self.node.peers.connected());
+        let state = self.node.ledger.state();
+        let connected = self.node.peers.connected();
         let reader = Reader(&*state);
         let (seats, parameters) = reader
             .in_epoch(state.next_block_epoch())

@@ -172,7 +172,8 @@ impl Dispatcher {
             };
             return Some(self.charged(failure("null", why)));
         }
-        let (mut replies, started) = (Vec::<Reply>::new(), Instant::now());
+        let mut replies = Vec::<Reply>::new();
+        let started = Instant::now();
         for call in batch {
             let is_over = started.elapsed() > BATCH_TIME
                 || replies.iter().map(|reply| reply.text.len()).sum::<usize>() > MAX_RESPONSE / 2;
@@ -260,7 +261,8 @@ impl Dispatcher {
         stream: Option<&mut Option<Notifications>>,
     ) -> MethodResponse {
         // Each connection has its own methods, so one connection id serves all.
-        let (id, conn_id) = (Id::Null, ConnectionId(0));
+        let id = Id::Null;
+        let conn_id = ConnectionId(0);
         // A caller with a restricted role brings its own.
         let methods = caller.get::<Methods>().unwrap_or(&self.methods).clone();
         match (methods.method(method), stream) {

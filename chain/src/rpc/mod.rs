@@ -136,11 +136,13 @@ impl Api {
             NEWEST_PROTOCOL,
             (key.public(), &key.signer()),
         );
-        let (name, subscribers) = (config.name.to_string(), Share::new_for_client());
+        let name = config.name.to_string();
+        let subscribers = Share::new_for_client();
         let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
         let submissions =
             submissions::Submissions::new(handles.mempool.clone(), handles.workers.clone());
-        let (node, stalled_since) = (Arc::new(handles), Arc::default());
+        let node = Arc::new(handles);
+        let stalled_since = Arc::default();
         Self {
             name,
             key: key.public(),
@@ -260,7 +262,8 @@ impl Api {
             .await
             .and_then(|block| block.ok_or_else(missing));
         let decode = move || {
-            let (block, at) = (block?, place.index as usize);
+            let block = block?;
+            let at = place.index as usize;
             let transaction = transactions(&block)?.into_iter().nth(at);
             let decoded = DecodedView::new(
                 transaction.as_ref(),
@@ -482,7 +485,8 @@ impl Api {
                 .and_then(|account| account.nonce(lane))
                 .unwrap_or(0)
         };
-        let (mut shown, mut found) = (Vec::new(), state.holdings(id, after, HOLDINGS + 1)?);
+        let mut shown = Vec::new();
+        let mut found = state.holdings(id, after, HOLDINGS + 1)?;
         let next = found
             .get(HOLDINGS)
             .and(found.get(HOLDINGS - 1))
@@ -493,7 +497,8 @@ impl Api {
             let (name, decimals) = asset
                 .map(|asset| (asset.name, asset.decimals))
                 .unwrap_or_default();
-            let (balance, entries) = (holding.balance, holding.entries);
+            let balance = holding.balance;
+            let entries = holding.entries;
             let symbol = Reader(&*state)
                 .get(&ASSET_TERMS, &holding.asset)?
                 .map(|terms| terms.symbol);

@@ -66,7 +66,8 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn new(all: &RequestBudget, calls: Arc<CountedCalls>, unread: Arc<Unread>) -> Self {
-        let (busy_until, share) = (Mutex::new(Instant::now()), Share::new_for_client());
+        let busy_until = Mutex::new(Instant::now());
+        let share = Share::new_for_client();
         let [own, submitting] =
             [CONNECTION_BUDGET_KIB, SUBMITTING].map(|permits| Arc::new(Semaphore::new(permits)));
         Self {
@@ -107,22 +108,21 @@ impl Pace {
         method: &str,
         call: impl Future<Output = MethodResponse>,
     ) -> Result<(MethodResponse, Option<Reservation<Client>>), &'static str> {
-        let (
-            Self {
-                calls,
-                share,
-                unread,
-                submitting,
-                ..
-            },
-            came,
-        ) = (self, std::time::Instant::now());
+        let Self {
+            calls,
+            share,
+            unread,
+            submitting,
+            ..
+        } = self;
+        let came = std::time::Instant::now();
         let limited = async {
             let begin = self.book(Instant::now());
             if begin > Instant::now() {
                 tokio::time::sleep_until(begin).await;
             }
-            let (is_large, is_submit) = (LARGE.contains(&method), method == SUBMIT);
+            let is_large = LARGE.contains(&method);
+            let is_submit = method == SUBMIT;
             let _building = if is_large {
                 Some(unread.turn_to_build().await)
             } else {
@@ -169,14 +169,12 @@ mod tests {
     #[tokio::test]
     async fn calls_beyond_the_rate_wait_and_those_after_a_pause_do_not() {
         let calls = CountedCalls::new(&Metrics::default(), &Methods::new()).unwrap();
-        let (pace, now) = (
-            Pace::new(
-                &RequestBudget::new(),
-                Arc::new(calls),
-                Budget::new().connection(),
-            ),
-            Instant::now(),
+        let pace = Pace::new(
+            &RequestBudget::new(),
+            Arc::new(calls),
+            Budget::new().connection(),
         );
+        let now = Instant::now();
         assert!((0..BURST).all(|_| pace.book(now) <= now));
         for _ in 1..RATE / 10 {
             pace.book(now);

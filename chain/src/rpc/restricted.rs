@@ -180,11 +180,9 @@ impl Restricted {
             .read_block(Sequence(place.height))
             .await
             .map_err(unreadable)?;
-        let (block, viewer, at) = (
-            block.ok_or_else(denied)?,
-            self.viewer.clone(),
-            place.index as usize,
-        );
+        let block = block.ok_or_else(denied)?;
+        let viewer = self.viewer.clone();
+        let at = place.index as usize;
         let check = move |_| {
             let all = transactions(&block).map_err(unreadable)?;
             require(
@@ -227,10 +225,8 @@ impl Restricted {
         let Some(part) = self.part_of(Some(&entry.transaction), entry.receipt.as_ref()) else {
             return entry;
         };
-        let (receipt, decoded) = (
-            Some(Bytes(encode(&part))),
-            Some(DecodedView::new(None, &part)),
-        );
+        let receipt = Some(Bytes(encode(&part)));
+        let decoded = Some(DecodedView::new(None, &part));
         EntryView {
             transaction: Bytes(Vec::new()),
             fee: 0,
@@ -441,7 +437,8 @@ impl ChainApiServer for Restricted {
                             .is_some_and(|asset| of == Feed::Supply(asset.0))
                 });
                 part.events.extend(sales);
-                (entry.transaction, entry.receipt) = (None, Bytes(encode(&part)));
+                entry.transaction = None;
+                entry.receipt = Bytes(encode(&part));
             }
         }
         Ok(page)

@@ -87,7 +87,8 @@ pub(crate) async fn serve(
     let methods: Methods = api.clone().into_rpc().into();
     let calls = Arc::new(CountedCalls::new(metrics, &methods)?);
     let budget = Arc::new(Budget::new());
-    let (access, allowed_origins) = (access.map(Arc::new), config.allowed_origins.clone().into());
+    let access = access.map(Arc::new);
+    let allowed_origins = config.allowed_origins.clone().into();
     let endpoint = Endpoint {
         access,
         api,
@@ -158,10 +159,8 @@ impl Endpoint {
         .into_rpc()
         .into();
         let pace = Pace::new(&self.room, self.calls.clone(), unread.clone());
-        let (dispatcher, shutdown) = (
-            Arc::new(Dispatcher::new(methods, pace, unread.clone())),
-            self.shutdown.clone(),
-        );
+        let dispatcher = Arc::new(Dispatcher::new(methods, pace, unread.clone()));
+        let shutdown = self.shutdown.clone();
         let connection = Arc::new(Connection {
             endpoint: self,
             dispatcher,
@@ -279,10 +278,8 @@ impl Connection {
             None => Some((Source::default(), TokenRole::Auditor)),
         };
         let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
-        let ((source, role), mut caller) = (
-            admitted.ok_or((StatusCode::UNAUTHORIZED, why))?,
-            Extensions::new(),
-        );
+        let (source, role) = admitted.ok_or((StatusCode::UNAUTHORIZED, why))?;
+        let mut caller = Extensions::new();
         if let Some(token) = &source.0 {
             self.unread.set_token(token.clone());
         }

@@ -18,7 +18,8 @@ use crate::storage::view::NextRules;
 impl Api {
     /// Returns the validator's status, on which RPC, metrics and readiness are all based.
     pub(crate) fn view(&self) -> StatusView {
-        let (heights, consensus) = (self.node.ledger.heights(), self.node.consensus.report());
+        let heights = self.node.ledger.heights();
+        let consensus = self.node.consensus.report();
         let connected =
             self.node.peers.connected().len() as u64 + u64::from(consensus.seat.is_some());
         let stalled_ms = self

@@ -63,7 +63,8 @@ impl Api {
             }
         };
         let sink = pending.accept().await?;
-        let (mut heights, mut indexed) = (self.node.ledger.subscribe(), index.changes());
+        let mut heights = self.node.ledger.subscribe();
+        let mut indexed = index.changes();
         let mut next = from;
         loop {
             // A change after this point ends the next wait immediately.

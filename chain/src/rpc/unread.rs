@@ -113,7 +113,8 @@ impl Queue {
     }
 
     fn close(&mut self) {
-        (self.is_closed, self.bytes) = (true, 0);
+        self.is_closed = true;
+        self.bytes = 0;
         self.responses.clear();
         self.wakers
             .iter_mut()
@@ -202,7 +203,8 @@ impl Unread {
 
     fn record_written(&self, mut written: usize) {
         let mut queue = self.queue();
-        (queue.progress, queue.bytes) = (Instant::now(), queue.bytes.saturating_sub(written));
+        queue.progress = Instant::now();
+        queue.bytes = queue.bytes.saturating_sub(written);
         while let Some((left, _)) = queue.responses.pop_front_if(|(left, _)| *left <= written) {
             written -= left;
         }
@@ -339,8 +341,8 @@ mod tests {
 
     #[tokio::test]
     async fn requests_are_not_read_while_responses_are_backed_up() {
-        let (unread, (stream, mut client)) =
-            (Budget::new().connection(), tokio::io::duplex(2 * LARGE));
+        let unread = Budget::new().connection();
+        let (stream, mut client) = tokio::io::duplex(2 * LARGE);
         let mut server = Metered {
             stream,
             unread: unread.clone(),

@@ -176,7 +176,8 @@ impl BatchLog {
                     .try_into()
                     .map_err(|_| "batch record has no valid digest")?,
             );
-            let (segment, payload) = (found.position.segment, found.payload_offset);
+            let segment = found.position.segment;
+            let payload = found.payload_offset;
             let place = Place {
                 segment,
                 payload,
@@ -201,11 +202,9 @@ impl BatchLog {
         batch: Batch,
         done: impl FnOnce(Result<(), AppendError>) + Send + 'static,
     ) {
-        let (table, meta, payload) = (
-            self.table.clone(),
-            digest.0.to_vec(),
-            Bytes::from(encode(&batch)),
-        );
+        let table = self.table.clone();
+        let meta = digest.0.to_vec();
+        let payload = Bytes::from(encode(&batch));
         let length = payload.len();
         // Batches are rarely read back from disk.
         let record = Record {
@@ -427,7 +426,8 @@ mod tests {
 
     #[test]
     fn open_batches_beyond_the_memory_limit_are_not_cached() {
-        let (chain, key) = (ChainId(Digest([3; 32])), KeyFile::generate().unwrap());
+        let chain = ChainId(Digest([3; 32]));
+        let key = KeyFile::generate().unwrap();
         let log = BatchLog::open(Arc::new(SimDisk::new()), &chain).unwrap();
         let add = |nonce| {
             let body = wmall_ledger::Body {
@@ -437,7 +437,8 @@ mod tests {
             let payload =
                 join_batch(&[key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body))]);
             let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
-            let (digest, (sender, stored)) = (batch.digest(), std::sync::mpsc::channel());
+            let digest = batch.digest();
+            let (sender, stored) = std::sync::mpsc::channel();
             log.store(digest, batch, move |written| {
                 sender.send(written.is_ok()).unwrap()
             });
@@ -455,10 +456,8 @@ mod tests {
             log.get(&all[4]).unwrap().transactions[0].0.unsigned.nonce,
             4
         );
-        let (first, second) = (
-            log.message(&all[4]).unwrap(),
-            log.message_in_memory(&all[4]).unwrap(),
-        );
+        let first = log.message(&all[4]).unwrap();
+        let second = log.message_in_memory(&all[4]).unwrap();
         assert_eq!(first.as_ptr(), second.as_ptr(), "two peers share one copy");
         drop((first, second));
         assert!(!is_in_memory(all[4]), "the copy goes with the last of them");
@@ -469,11 +468,9 @@ mod tests {
 
     #[test]
     fn closed_batch_is_not_cached_but_stays_readable() {
-        let (disk, chain, key) = (
-            SimDisk::new(),
-            ChainId(Digest([3; 32])),
-            KeyFile::generate().unwrap(),
-        );
+        let disk = SimDisk::new();
+        let chain = ChainId(Digest([3; 32]));
+        let key = KeyFile::generate().unwrap();
         let body = UserRecord {
             topic: "t".into(),
             data: vec![7; 1000],

@@ -98,7 +98,8 @@ fn height_of(place_key: &[u8]) -> Option<Sequence> {
 
 /// Builds the history tree over `leaves`, starting at leaf 0, and writes its complete subtrees to the index.
 fn learn(index: &dyn Store, leaves: impl Iterator<Item = Digest>) -> Result<(), StoreError> {
-    let (mut builder, mut changes) = (TreeBuilder::default(), Changes::new());
+    let mut builder = TreeBuilder::default();
+    let mut changes = Changes::new();
     for leaf in leaves {
         builder.push(leaf, |id, root| {
             changes.insert(subtree_key(id), Some(root.0.to_vec()));
@@ -296,7 +297,8 @@ impl BlockLog {
         last: Sequence,
         mut take: impl FnMut(Digest) -> std::io::Result<()>,
     ) -> std::io::Result<()> {
-        let (mut after, mut left) = (None, last.0 + 1);
+        let mut after = None;
+        let mut left = last.0 + 1;
         while left > 0 {
             let page = self.index.scan(
                 &[SUBTREES, 0],
@@ -377,7 +379,8 @@ impl BlockLog {
     /// Starts appending the next block, which becomes part of the log with [`Self::finish`]. Writes nothing
     /// if the log already has the block, as happens after a restart.
     pub(crate) fn begin(&self, block: &StoredBlock) -> Result<Appending, RunError> {
-        let (height, hash) = (block.header.sequence.0, block.header.hash());
+        let height = block.header.sequence.0;
+        let hash = block.header.hash();
         if self.hash(height)? == Some(hash) {
             return Ok(Appending {
                 height,
@@ -387,10 +390,8 @@ impl BlockLog {
             });
         }
         let payload = Bytes::from(encode(block));
-        let (length, meta) = (
-            payload.len() as u32,
-            [&height.to_le_bytes()[..], &hash.0].concat(),
-        );
+        let length = payload.len() as u32;
+        let meta = [&height.to_le_bytes()[..], &hash.0].concat();
         let record = Record {
             kind: BLOCK,
             meta,
@@ -487,11 +488,9 @@ impl BlockLog {
 fn place_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
     let (height, hash) = found.meta.split_first_chunk::<8>()?;
     let hash = Digest(hash.try_into().ok()?);
-    let (segment, payload, length) = (
-        found.position.segment,
-        found.payload_offset,
-        found.payload_length,
-    );
+    let segment = found.position.segment;
+    let payload = found.payload_offset;
+    let length = found.payload_length;
     (found.kind == BLOCK).then_some((
         u64::from_le_bytes(*height),
         BlockPosition {
@@ -572,7 +571,8 @@ mod tests {
 
     #[test]
     fn blocks_after_a_failed_write_are_appended_again_after_a_restart() {
-        let (directory, chain) = (tempfile::tempdir().unwrap(), ChainId(Digest([7; 32])));
+        let directory = tempfile::tempdir().unwrap();
+        let chain = ChainId(Digest([7; 32]));
         let disk = SimDisk::new();
         let open = || {
             BlockLog::open(directory.path(), Arc::new(disk.clone()), &chain, || {

@@ -9,7 +9,8 @@ use wmall_proto::{ChunkId, FileId};
 
 /// Computes the id that the store gives a file with these bytes.
 pub(crate) fn file_id(mut from: impl Read) -> Result<FileId> {
-    let (mut chunker, mut chunks) = (Chunker::new(CHUNK_SIZE), Vec::new());
+    let mut chunker = Chunker::new(CHUNK_SIZE);
+    let mut chunks = Vec::new();
     loop {
         let room = chunker.room();
         let max = room.remaining_mut() as u64;

@@ -180,7 +180,8 @@ impl LedgerState {
     }
 
     fn new(store: Box<dyn Freeze>, head: Head, stable: Option<CertifiedCheckpoint>) -> Self {
-        let (layers, former) = (VecDeque::new(), VecDeque::new());
+        let layers = VecDeque::new();
+        let former = VecDeque::new();
         Self {
             store: store.into(),
             upper: Arc::default(),
@@ -304,7 +305,8 @@ impl LedgerState {
                 checkpoint.sequence
             )));
         }
-        let (sequence, hash) = (checkpoint.sequence, checkpoint.block);
+        let sequence = checkpoint.sequence;
+        let hash = checkpoint.block;
         let head = Head {
             sequence,
             hash,

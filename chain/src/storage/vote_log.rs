@@ -100,7 +100,8 @@ impl VoteLog {
             durable: Durable::new(first.clone()),
             compacted: None,
         };
-        let (mut written, mut held) = (0, Held::Nothing);
+        let mut written = 0;
+        let mut held = Held::Nothing;
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
             let payload = found.read_payload(&*reader).map_err(|e| e.to_string())?;
@@ -181,7 +182,9 @@ impl VoteLog {
             amnesia,
             ..
         } = &mut self.durable;
-        (*view, *new_view, *amnesia) = (resumed.max(*view), None, rejoining);
+        *view = resumed.max(*view);
+        *new_view = None;
+        *amnesia = rejoining;
         (*accepted, *prepared, *committed) = Default::default();
         let written = self.journal.append_and_wait(self.compacted());
         written.map(|_| ()).map_err(|e| write_error("votes", &e))

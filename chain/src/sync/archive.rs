@@ -74,7 +74,8 @@ pub(super) struct ArchiveMemory {
 
 impl Recovery {
     pub(crate) fn new((rule, store): (ArchiveRule, ClientConfig), ledger: &Ledger) -> Self {
-        let (directory, client) = (&ledger.directory, ledger.client.clone());
+        let directory = &ledger.directory;
+        let client = ledger.client.clone();
         Self {
             rule,
             store,
@@ -229,9 +230,8 @@ impl Recovery {
             .min_useful_height(syncer.ledger.state().head().sequence);
         let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
         loop {
-            let (known_invalid, fits) = (known.invalid.len(), |name: &ArchiveName| {
-                !known.invalid.has(name)
-            });
+            let known_invalid = known.invalid.len();
+            let fits = |name: &ArchiveName| !known.invalid.has(name);
             let found = buckets
                 .between(Kind::Snapshot, least, wanted)?
                 .newest(fits)
@@ -379,10 +379,8 @@ impl Recovery {
         name: &ArchiveName,
         buckets: &Buckets,
     ) -> Result<Option<ProvenCheckpoint>, ArchiveError> {
-        let (checkpoint, mut client) = (
-            read_proof(name, buckets).await?.checkpoint,
-            self.first.clone(),
-        );
+        let checkpoint = read_proof(name, buckets).await?.checkpoint;
+        let mut client = self.first.clone();
         if checkpoint.checkpoint.sequence != name.last {
             return Ok(None);
         }
@@ -398,10 +396,9 @@ impl Recovery {
         buckets: &Buckets,
         client: &LightClient,
     ) -> Result<ProvenBlock, ArchiveError> {
-        let (mut last, mut failed) = (
-            ArchiveError::NotProven("the archive has no certificate for the segment".into()),
-            None,
-        );
+        let mut last =
+            ArchiveError::NotProven("the archive has no certificate for the segment".into());
+        let mut failed = None;
         let mut candidates = buckets.at(Kind::Checkpoint, header.sequence)?;
         while let Some(placed) = candidates.next().await? {
             // Advance only a clone of the client: the proof may be forged, or may use a much later

@@ -38,7 +38,8 @@ struct Pace {
 
 impl Pace {
     fn add(&mut self, waited: Duration, bytes: u64) {
-        (self.waited, self.bytes) = (self.waited + waited, self.bytes + bytes);
+        self.waited = self.waited + waited;
+        self.bytes = self.bytes + bytes;
     }
 
     fn is_slow(&self) -> bool {
@@ -50,7 +51,8 @@ impl Pace {
 /// that is worthwhile.
 pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Result<(), String> {
     let _frame = Frame::enter("fetching from peers");
-    let (Syncer { ledger, peers, .. }, wanted) = (syncer, certificate.vote.sequence);
+    let Syncer { ledger, peers, .. } = syncer;
+    let wanted = certificate.vote.sequence;
     let mut last = String::from("no peer is connected");
     let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
     for _ in 0..ROUNDS {
@@ -215,15 +217,13 @@ async fn sync_from(
     certificate: &Certificate,
     syncer: &Syncer,
 ) -> Result<(), String> {
-    let (
-        Syncer {
-            ledger,
-            peers,
-            executor,
-            ..
-        },
-        vote,
-    ) = (syncer, &certificate.vote);
+    let Syncer {
+        ledger,
+        peers,
+        executor,
+        ..
+    } = syncer;
+    let vote = &certificate.vote;
     let checkpoint = match peers.ask(peer, &Request::Checkpoint(vote.sequence)).await? {
         Response::Checkpoint(checkpoint) => checkpoint,
         Response::Nothing => return Err("the peer does not have the requested checkpoint".into()),
@@ -231,19 +231,18 @@ async fn sync_from(
     };
     let trusted = TrustedCheckpoint::matching(&checkpoint, certificate)?;
     let ask = async |from: u64| {
-        let (request, asked) = (
-            Request::Blocks {
-                from,
-                checkpoint: vote.sequence,
-            },
-            Instant::now(),
-        );
+        let request = Request::Blocks {
+            from,
+            checkpoint: vote.sequence,
+        };
+        let asked = Instant::now();
         match peers.ask(peer, &request).await? {
             Response::Blocks(blocks, path) => Ok((blocks, path, asked.elapsed())),
             _ => Err(String::from("the peer does not have the requested blocks")),
         }
     };
-    let (mut pace, mut ahead) = (Pace::default(), None);
+    let mut pace = Pace::default();
+    let mut ahead = None;
     loop {
         let next = ledger.state().head().sequence.next();
         if next > vote.sequence {
@@ -273,7 +272,9 @@ async fn sync_from(
                 .check_extends(&blocks, ledger)?;
         }
         checked?;
-        let (step, done, of) = ("executing blocks", next.0 - 1, vote.sequence.0);
+        let step = "executing blocks";
+        let done = next.0 - 1;
+        let of = vote.sequence.0;
         syncer
             .status
             .record_progress(Some(Progress { step, done, of }));

@@ -50,7 +50,8 @@ impl Recovery {
         wanted: Sequence,
         syncer: &Syncer,
     ) -> Result<(), ArchiveError> {
-        let (mut failures, mut ahead): (_, Option<Fetched>) = (0, None);
+        let mut failures = 0;
+        let mut ahead: Option<Fetched> = None;
         let ArchiveMemory {
             client, invalid, ..
         } = known;
@@ -124,11 +125,10 @@ impl Recovery {
         wanted: Sequence,
         ledger: &Ledger,
     ) -> Result<u64, ArchiveError> {
-        let (buckets, invalid) = (
-            Buckets::open(&self.store, ledger).await?,
-            NameSet::default(),
-        );
-        let (mut next, mut bytes) = (Sequence(1), 0);
+        let buckets = Buckets::open(&self.store, ledger).await?;
+        let invalid = NameSet::default();
+        let mut next = Sequence(1);
+        let mut bytes = 0;
         while next <= wanted {
             let name = next_file(&buckets, &invalid, &self.rule, (next, wanted)).await?;
             let Fetched { path, last, .. } = self
@@ -248,10 +248,8 @@ impl Recovery {
         let mut reader =
             SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;
         loop {
-            let (from, ledger) = (
-                syncer.ledger.state().head().sequence.next(),
-                syncer.ledger.clone(),
-            );
+            let from = syncer.ledger.state().head().sequence.next();
+            let ledger = syncer.ledger.clone();
             let blocks = wmall_tasks::blocking(move || {
                 let blocks = next_blocks(&mut reader, proven, from..=wanted, &ledger);
                 (reader, blocks)
@@ -280,7 +278,8 @@ fn next_blocks<R: Read>(
     wanted: RangeInclusive<Sequence>,
     ledger: &Ledger,
 ) -> Result<Vec<StoredBlock>, ArchiveError> {
-    let (mut blocks, mut bytes) = (Vec::new(), 0);
+    let mut blocks = Vec::new();
+    let mut bytes = 0;
     while bytes < REPLAY_BATCH_BYTES
         && let Some(block) = reader.next_block()?
     {

@@ -76,7 +76,8 @@ impl Server {
 }
 
 fn read_part(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
-    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    let mut file = File::open(path)?;
+    let mut bytes = Vec::new();
     file.seek(SeekFrom::Start(offset))?;
     file.take(RESPONSE_BYTES as u64).read_to_end(&mut bytes)?;
     Ok(bytes)
@@ -87,7 +88,8 @@ fn blocks(
     from: u64,
     checkpoint: Sequence,
 ) -> Result<Response, wmall_ledger::StateError> {
-    let (mut found, mut bytes) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut bytes = 0;
     for height in from..=checkpoint.0.min(from.saturating_add(RESPONSE_BLOCKS)) {
         let Some(block) = ledger.blocks.read(Sequence(height))? else {
             break;

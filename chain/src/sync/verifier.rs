@@ -173,7 +173,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn only_a_proven_run_is_accepted_and_a_certified_conflict_is_a_durable_fork() {
-        let (mut chain, mut other) = (Chain::new(4), Chain::new(4));
+        let mut chain = Chain::new(4);
+        let mut other = Chain::new(4);
         let ledger = grown(&mut chain).await;
         let certified = ledger.state().stable().cloned().unwrap();
         let trusted = TrustedCheckpoint::signed(&certified, &ledger.client).unwrap();

@@ -28,7 +28,8 @@ impl EmptyValidator {
     /// Creates a validator for `genesis` in an empty directory. Must be called inside a tokio runtime.
     pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
         let address = ([127, 0, 0, 1], 0).into();
-        let (key, data_dir) = (directory.join("key"), directory.join("data"));
+        let key = directory.join("key");
+        let data_dir = directory.join("data");
         let config = RawConfig {
             key,
             data_dir,

@@ -19,7 +19,8 @@ pub fn execute_blocks(
     blocks: &[StoredBlock],
     checks: bool,
 ) -> Outcome<(u64, Duration)> {
-    let (chain, mut state) = (genesis.id(), BTreeMap::<Key, Vec<u8>>::new());
+    let chain = genesis.id();
+    let mut state = BTreeMap::<Key, Vec<u8>>::new();
     let apply = |state: &mut BTreeMap<Key, Vec<u8>>, writes: Writes| {
         for (key, value) in writes {
             match value {
@@ -30,7 +31,8 @@ pub fn execute_blocks(
     };
     let writes = genesis.writes(&state)?;
     apply(&mut state, writes);
-    let (started, mut count) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut count = 0;
     for stored in blocks {
         let mut transactions = Vec::new();
         for batch in &stored.batches {
@@ -42,8 +44,11 @@ pub fn execute_blocks(
             transactions.extend(read_batch(&batch.payload)?);
         }
         let header = &stored.header;
-        let (sequence, epoch, time) = (header.sequence, header.epoch, header.time);
-        let (parent, proposal) = (header.parent, header.proposal);
+        let sequence = header.sequence;
+        let epoch = header.epoch;
+        let time = header.time;
+        let parent = header.parent;
+        let proposal = header.proposal;
         let executed = execute(
             &Modules,
             &state,

@@ -35,7 +35,8 @@ pub async fn run_with_opaque_load(
     under_way: usize,
     ordered: fn(Duration),
 ) -> Outcome<()> {
-    let ((inside, parts), disks) = (oneshot::channel(), real_disks(&config.raw.data_dir));
+    let (inside, parts) = oneshot::channel();
+    let disks = real_disks(&config.raw.data_dir);
     let running = run_on(config, disks, Shutdown::new(), inside);
     let loading = wmall_tasks::spawn(async move {
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
@@ -48,7 +49,8 @@ pub async fn run_with_opaque_load(
 }
 
 async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome<()> {
-    let (mut heights, mut open) = (parts.ledger.subscribe(), VecDeque::new());
+    let mut heights = parts.ledger.subscribe();
+    let mut open = VecDeque::new();
     loop {
         while open.len() + ENVELOPES_PER_BATCH <= under_way {
             let since = Instant::now();
@@ -78,7 +80,8 @@ fn envelope(parts: &Parts) -> Outcome<Vec<u8>> {
         data: vec![7; OPAQUE_AT_ONCE * OPAQUE_BYTES],
     }
     .body();
-    let (key, until) = (KeyFile::generate()?, parts.clock.now().0 + 600_000);
+    let key = KeyFile::generate()?;
+    let until = parts.clock.now().0 + 600_000;
     Ok(encode(&key.sign(Unsigned::new(
         &parts.ledger.chain,
         key.account(),

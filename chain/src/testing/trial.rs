@@ -62,7 +62,8 @@ impl SnapshotTrial {
             writes: none,
         };
         let digest = state.add(&header, Writes::new(), true)?;
-        let (epoch, sequence) = (header.epoch, header.sequence);
+        let epoch = header.epoch;
+        let sequence = header.sequence;
         let vote = Vote {
             epoch,
             kind: VoteKind::Checkpoint,

@@ -33,10 +33,8 @@ async fn a_wiped_validator_rejoins() {
     }
     (0..4).for_each(|i| chain.start(i));
     chain.put(1, 15..18).await;
-    let (client, user) = (
-        chain.client(3).await,
-        Subject::Account(chain.user.account().into()),
-    );
+    let client = chain.client(3).await;
+    let user = Subject::Account(chain.user.account().into());
     let mut history = client
         .follow_history(user, PlaceView::default())
         .await
@@ -119,10 +117,8 @@ async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
-    let (key, until) = (
-        KeyFile::load(&chain.configs[2].raw.key).unwrap(),
-        wmall_runtime::clock::now_ms() + 60_000,
-    );
+    let key = KeyFile::load(&chain.configs[2].raw.key).unwrap();
+    let until = wmall_runtime::clock::now_ms() + 60_000;
     let act = duties::Act::Rejoin { nonce: Nonce(7) };
     let rejoin = key.sign(Unsigned::new(
         &chain.genesis.id(),

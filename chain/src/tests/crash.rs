@@ -175,7 +175,8 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     std::fs::remove_dir_all(chain.data(3)).unwrap();
     init(&chain.configs[3], InitOptions::default()).unwrap();
     (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
-    let (mut disk, mut round) = (SimDisk::new(), 0);
+    let mut disk = SimDisk::new();
+    let mut round = 0;
     loop {
         let cut = disk.operations() + 1 + round * (round + 1) / 2;
         disk.fail_at(cut, Fault::PowerCut);

@@ -5,7 +5,8 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_listed_followers_read_and_relay() {
     let mut chain = Chain::new(4);
-    let (listed, follower) = (chain.add(), chain.add());
+    let listed = chain.add();
+    let follower = chain.add();
     chain.allow(listed);
     (0..6).for_each(|i| chain.start(i));
     chain.put(listed, 0..2).await;

@@ -139,7 +139,9 @@ fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Resul
 
 #[test]
 fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases() {
-    let (golden, disk, mut executed) = (Golden::new(), SimDisk::new(), Vec::new());
+    let golden = Golden::new();
+    let disk = SimDisk::new();
+    let mut executed = Vec::new();
     let mut opened = golden.open(&disk).unwrap();
     golden.run(&mut opened, 200, &mut executed).unwrap();
     assert_eq!(Hex::from(executed[199]).to_string(), LAST_CHECKPOINT);
@@ -163,7 +165,9 @@ fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases(
 /// Cuts the power at one disk operation, restarts the validator, and checks that it reaches the state digests
 /// in `wanted`.
 fn cut_power_at(operation: u64, wanted: &[Digest]) {
-    let (golden, disk, mut executed) = (Golden::new(), SimDisk::new(), Vec::new());
+    let golden = Golden::new();
+    let disk = SimDisk::new();
+    let mut executed = Vec::new();
     let last = wanted.len() as u64;
     disk.fail_at(operation, Fault::PowerCut);
     // The run fails, unless nothing waits for the failed operation.
@@ -198,7 +202,9 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
 
 /// Cuts the power at each disk operation of these blocks in turn. Block 0 stands for the first start.
 fn cut_power_in(blocks: RangeInclusive<u64>) {
-    let (golden, disk, mut wanted) = (Golden::new(), SimDisk::new(), Vec::new());
+    let golden = Golden::new();
+    let disk = SimDisk::new();
+    let mut wanted = Vec::new();
     let mut opened = golden.open(&disk).unwrap();
     let before = blocks.start().checked_sub(1).map_or(0, |before| {
         golden.run(&mut opened, before, &mut wanted).unwrap();

@@ -53,10 +53,8 @@ async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) ->
 async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
     let mut chain = Chain::new(4);
     chain.start(0);
-    let (client, rpc) = (
-        chain.client(0).await,
-        chain.configs[0].raw.rpc.clone().unwrap(),
-    );
+    let client = chain.client(0).await;
+    let rpc = chain.configs[0].raw.rpc.clone().unwrap();
     assert_eq!(
         client
             .submit(vec![chain.record(0); 100])

@@ -12,7 +12,8 @@ use super::*;
 
 /// Returns the head and the body of the response.
 async fn post(address: SocketAddr, headers: &str, body: &Value) -> (String, Value) {
-    let (body, mut response) = (body.to_string(), String::new());
+    let body = body.to_string();
+    let mut response = String::new();
     let head = format!(
         "host: {address}\r\nconnection: close\r\ncontent-type: application/json\r\n{headers}"
     );
@@ -44,7 +45,9 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
     chain.configs[0].raw.rpc.as_mut().unwrap().allowed_origins =
         vec!["https://shop.example".into()];
     (0..4).for_each(|i| chain.start(i));
-    let (client, address, payee) = (chain.client(0).await, chain.rpc(0), AccountId([7; 32]));
+    let client = chain.client(0).await;
+    let address = chain.rpc(0);
+    let payee = AccountId([7; 32]);
     let issue = Act::Issue {
         asset: AssetId(0),
         to: payee,
@@ -167,7 +170,8 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
     }
 
     // Python's `websocket-client` sends the server's address as the origin.
-    let (host, origin) = (address.to_string(), format!("http://{address}"));
+    let host = address.to_string();
+    let origin = format!("http://{address}");
     let headers = [soketto::handshake::client::Header {
         name: "Origin",
         value: origin.as_bytes(),

@@ -57,10 +57,8 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
         _ => response,
     })
     .await;
-    let (payee, home) = (
-        AccountId([7; 32]),
-        usize::from(chain.user.account().0[0]) % 3,
-    );
+    let payee = AccountId([7; 32]);
+    let home = usize::from(chain.user.account().0[0]) % 3;
     let pay = || {
         Act::Transfer {
             asset: AssetId(0),
@@ -69,10 +67,8 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
         .body()
     };
     let mut validators = [lying, chain.rpc(1), chain.rpc(2)];
-    let (reader, alone) = (
-        chain.sdk(&validators, LONG),
-        chain.sdk(&[lying], Duration::from_secs(3)),
-    );
+    let reader = chain.sdk(&validators, LONG);
+    let alone = chain.sdk(&[lying], Duration::from_secs(3));
     validators.rotate_right(home);
     let paid = chain
         .sdk(&validators, LONG)

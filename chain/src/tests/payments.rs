@@ -46,10 +46,8 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
     for i in 0..4 {
         chain.wait(i, "the next epoch", |s| s.epoch == 1).await;
     }
-    let (sdk, poor) = (
-        chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG),
-        KeyFile::generate().unwrap(),
-    );
+    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG);
+    let poor = KeyFile::generate().unwrap();
     let funded = sdk
         .act(&chain.user, transfer(poor.account(), 50))
         .await
@@ -93,10 +91,8 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(3, 0..1).await;
-    let (sdk, holder) = (
-        chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG),
-        chain.client(3).await,
-    );
+    let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG);
+    let holder = chain.client(3).await;
     let now = wmall_runtime::clock::now_ms();
     let mut ids = Vec::new();
     // Both wait for an earlier nonce.
@@ -149,7 +145,8 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
 async fn transfer_to_a_mistyped_id_appears_in_the_statement_of_the_account_that_got_it() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    let (owner, mut mistyped) = (AccountId([7; 32]), AccountId([7; 32]));
+    let owner = AccountId([7; 32]);
+    let mut mistyped = AccountId([7; 32]);
     mistyped.0[31] = 8;
     let sdk = chain.sdk(&[chain.rpc(0)], LONG);
     chain.wait(0, "it votes", |s| s.state == "active").await;

@@ -64,8 +64,8 @@ async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHa
         "chain_history",
     ] {
         let registered = calls.register_async_method(name, move |params, relay, _| async move {
-            let ((client, asked), params) =
-                (&*relay, params.parse::<Vec<Value>>().unwrap_or_default());
+            let (client, asked) = &*relay;
+            let params = params.parse::<Vec<Value>>().unwrap_or_default();
             if name == "chain_history" && asked.fetch_add(1, Ordering::Relaxed) < questions {
                 return Ok(json!({ "entries": [], "next": params[1] }));
             }
@@ -94,10 +94,8 @@ async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
     let transaction: Transaction = decode(&chain.record(0).0).unwrap();
     let mut validators = [silent, taking, chain.rpc(0)];
     validators.rotate_right(usize::from(chain.user.account().0[0]) % 3);
-    let (patient, alone) = (
-        chain.sdk(&validators, LONG),
-        chain.sdk(&[taking], Duration::from_secs(1)),
-    );
+    let patient = chain.sdk(&validators, LONG);
+    let alone = chain.sdk(&[taking], Duration::from_secs(1));
     let last = chain.sdk(&[slow], Duration::from_secs(11));
     let (proven, open, late, connected) = tokio::join!(
         patient.send(&transaction),
@@ -138,10 +136,8 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
         .unwrap();
     assert_eq!(history.entries.len(), 1);
     let (lagging, _relay) = lagging(chain.rpc(1), 4).await;
-    let (short, file) = (
-        chain.sdk(&[chain.rpc(0), lagging], LONG),
-        chain.root.path().join("file"),
-    );
+    let short = chain.sdk(&[chain.rpc(0), lagging], LONG);
+    let file = chain.root.path().join("file");
     std::fs::write(&file, b"a file").unwrap();
     let progress: wmall_client::Progress = Arc::new(|_| {});
     assert_eq!(

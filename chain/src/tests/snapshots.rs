@@ -73,7 +73,8 @@ async fn a_successor_goes_on_with_the_last_state() {
         "once is enough"
     );
     assert!(!holdings.is_empty());
-    let (old, directory) = (chain.genesis.clone(), chain.root.path().join("successor"));
+    let old = chain.genesis.clone();
+    let directory = chain.root.path().join("successor");
     let predecessor = succeed(&old, &chain.data(0).join("snapshots"), &directory).unwrap();
     assert_eq!(predecessor.chain, old.id().0.0);
     assert!(
@@ -233,7 +234,8 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     assert_eq!(account(&state), account(&parts.ledger.state()));
 
     // A block log that starts after the snapshot can still prove all earlier blocks.
-    let (log, disk) = (tempfile::tempdir().unwrap(), Arc::new(SimDisk::new()));
+    let log = tempfile::tempdir().unwrap();
+    let disk = Arc::new(SimDisk::new());
     let blocks = BlockLog::open(log.path(), disk.clone(), &chain.genesis.id(), || {
         None::<std::iter::Empty<_>>
     });

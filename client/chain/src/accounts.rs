@@ -107,7 +107,8 @@ impl ChainClient {
         let mut holdings = std::mem::take(&mut page.holdings);
         while let Some(from) = page.next {
             let (next, at) = self.page_at(client, id, Some(from)).await?;
-            (page, height) = (next, height.min(at));
+            page = next;
+            height = height.min(at);
             holdings.append(&mut page.holdings);
         }
         holdings.sort_by_key(|holding| holding.asset);

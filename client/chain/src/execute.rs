@@ -299,7 +299,8 @@ async fn is_absent(
             if ids.contains(&Digest(id.0)) {
                 return Ok(false);
             }
-            (height, hash) = (height - 1, header.parent);
+            height = height - 1;
+            hash = header.parent;
         }
     }
     Ok(true)

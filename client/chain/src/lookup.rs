@@ -158,11 +158,9 @@ impl ChainClient {
                     .filter(|(_, found)| found.0 == id.0)
                     .map(|(transaction, _)| transaction);
                 let proven = self.check_receipt(client, id, &proof).await?;
-                (state, height, receipt) = (
-                    TransactionState::Final,
-                    Some(proven.header.sequence.0),
-                    Some(proven),
-                );
+                state = TransactionState::Final;
+                height = Some(proven.header.sequence.0);
+                receipt = Some(proven);
             }
         }
         Ok(TransactionStatus {

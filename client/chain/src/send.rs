@@ -191,7 +191,8 @@ impl ChainClient {
                 }
                 Err(Failed::Busy(why)) => {
                     declining.add(validator, &status);
-                    (is_any_busy, busy) = (true, Some(why));
+                    is_any_busy = true;
+                    busy = Some(why);
                 }
             }
             if !rejecting.suffice() || waits > 0 {

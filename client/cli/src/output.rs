@@ -230,7 +230,8 @@ pub(crate) fn date(at_ms: Option<u64>, now_ms: u64) -> String {
     let Some(at) = at_ms else {
         return "not within 100 years".into();
     };
-    let (date, days) = (time(at), at.saturating_sub(now_ms) / 86_400_000);
+    let date = time(at);
+    let days = at.saturating_sub(now_ms) / 86_400_000;
     format!(
         "{} (in {days} days)",
         date.split('T').next().unwrap_or(&date)

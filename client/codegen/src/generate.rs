@@ -63,7 +63,8 @@ fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 5] {
             },
         ),
         join(&schema.tables, "", |table| {
-            let (key, value) = (literal(&table.key), literal(&table.value));
+            let key = literal(&table.key);
+            let value = literal(&table.value);
             row(
                 format!("{:?}", schema.table_name(table)),
                 format!("{}, {:?}, {key}, {value}", table.module, table.name),

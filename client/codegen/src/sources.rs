@@ -349,7 +349,8 @@ impl Sources {
     }
 
     fn module(&self, block: &syn::ItemImpl, file: &Path, schema: &mut Schema) -> Module {
-        let (mut literals, mut layouts) = (BTreeMap::new(), BTreeMap::new());
+        let mut literals = BTreeMap::new();
+        let mut layouts = BTreeMap::new();
         for item in &block.items {
             match item {
                 ImplItem::Const(one) if one.ident == "NUMBER" || one.ident == "NAME" => {
@@ -390,8 +391,9 @@ impl Sources {
 
 impl Schema {
     pub fn read(repository: &Path) -> Self {
-        let (mut sources, mut schema, mut items) =
-            (Sources::default(), Self::default(), Vec::new());
+        let mut sources = Sources::default();
+        let mut schema = Self::default();
+        let mut items = Vec::new();
         for file in ["rbft", "ledger", "runtime"]
             .iter()
             .flat_map(|name| files(&repository.join(format!("chain/{name}/src"))))
@@ -410,10 +412,8 @@ impl Schema {
                 &mut schema,
             );
         }
-        let (action, event) = (
-            Layout::Enum(Vec::new()),
-            Layout::Named("LedgerEvent".into()),
-        );
+        let action = Layout::Enum(Vec::new());
+        let event = Layout::Named("LedgerEvent".into());
         schema.modules.push(Module {
             name: "ledger".into(),
             number: 0,

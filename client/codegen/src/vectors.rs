@@ -69,7 +69,8 @@ fn samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
 
 /// Returns the vectors as JSON lines. The Rust codecs decode each sample, and so check the layouts.
 pub fn vectors(schema: &Schema) -> String {
-    let (key, sponsor) = (KeyFile::of_seed([1; 32]), KeyFile::of_seed([2; 32]));
+    let key = KeyFile::of_seed([1; 32]);
+    let sponsor = KeyFile::of_seed([2; 32]);
     let note = payments::Note {
         memo: "thé 茶".into(),
         reference: "order-1".into(),

@@ -145,14 +145,12 @@ impl From<ChainError> for PageError {
 
 impl From<ClientError> for PageError {
     fn from(error: ClientError) -> Self {
-        let (code, reason) = (
-            error.code(),
-            if error.hint().is_empty() {
-                error.to_string()
-            } else {
-                format!("{error}; {}", error.hint())
-            },
-        );
+        let code = error.code();
+        let reason = if error.hint().is_empty() {
+            error.to_string()
+        } else {
+            format!("{error}; {}", error.hint())
+        };
         match code {
             ErrorCode::Denied => denied(
                 &reason,

@@ -76,10 +76,8 @@ impl Explorer {
         } = options;
         wmall_runtime::files::raise_limit();
         let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await?;
-        let (address, scheme) = (
-            listener.local_addr()?.address,
-            if tls.is_some() { "https" } else { "http" },
-        );
+        let address = listener.local_addr()?.address;
+        let scheme = if tls.is_some() { "https" } else { "http" };
         let url = url.map_or_else(
             || format!("{scheme}://{address}"),
             |url| url.trim_end_matches('/').into(),
@@ -133,14 +131,12 @@ impl Server {
 
     fn with_cookie(&self, (purpose, seconds): (&str, u64), text: &str, reply: Reply) -> Reply {
         let value = self.seal.close(purpose, text, now_ms() + seconds * 1000);
-        let (name, secure) = (
-            self.cookie_name(purpose),
-            if self.url.starts_with("https:") {
-                "; Secure"
-            } else {
-                ""
-            },
-        );
+        let name = self.cookie_name(purpose);
+        let secure = if self.url.starts_with("https:") {
+            "; Secure"
+        } else {
+            ""
+        };
         Reply::WithCookie(
             format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}"),
             reply.into(),

@@ -166,16 +166,12 @@ impl Request {
             return Ok((self.form().await?, Bytes::new()));
         };
         let body = futures_util::stream::iter([io::Result::Ok(self.body(MAX_UPLOAD).await?)]);
-        let (mut parts, mut form, mut file) = (
-            multer::Multipart::new(body, boundary),
-            Params::default(),
-            Bytes::new(),
-        );
+        let mut parts = multer::Multipart::new(body, boundary);
+        let mut form = Params::default();
+        let mut file = Bytes::new();
         while let Some(part) = parts.next_field().await.map_err(invalid)? {
-            let (name, is_file) = (
-                part.name().unwrap_or_default().to_string(),
-                part.file_name().is_some(),
-            );
+            let name = part.name().unwrap_or_default().to_string();
+            let is_file = part.file_name().is_some();
             match part.bytes().await.map_err(invalid)? {
                 bytes if is_file => file = bytes,
                 bytes => drop(form.0.insert(name, String::from_utf8_lossy(&bytes).into())),
@@ -280,10 +276,8 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
     let places = Arc::new(Semaphore::new(CONCURRENT));
     let serve = move |request: axum::extract::Request| async move {
         let (head, body) = request.into_parts();
-        let (path, query) = (
-            head.uri.path().into(),
-            Params::parse(head.uri.query().unwrap_or_default().as_bytes()),
-        );
+        let path = head.uri.path().into();
+        let query = Params::parse(head.uri.query().unwrap_or_default().as_bytes());
         let request = Request {
             is_post: head.method == Method::POST,
             path,

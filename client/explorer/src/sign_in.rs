@@ -56,10 +56,8 @@ mod tests {
 
     #[test]
     fn a_response_holds_for_one_challenge_site_and_account() {
-        let (key, challenge) = (
-            KeyFile::of_seed([1; 32]),
-            new_challenge("https://a.example"),
-        );
+        let key = KeyFile::of_seed([1; 32]);
+        let challenge = new_challenge("https://a.example");
         let (url, response) = sign_challenge(&challenge, &key, &key.account()).unwrap();
         assert_eq!(url, "https://a.example");
         assert_eq!(

@@ -146,7 +146,8 @@ impl Site {
 
     /// Returns the names as of `height`. On a busy chain, reading them takes at most a tenth of the time.
     async fn names(&self, rpc: &WsClient, height: u64) -> Result<Arc<Names>> {
-        let (mut cached, started) = (self.names.lock().await, Instant::now());
+        let mut cached = self.names.lock().await;
+        let started = Instant::now();
         if let Some((names, read_at, next)) = &*cached
             && (*read_at == height
                 || started < *next && *read_at >= self.sent_height.load(Ordering::Relaxed))
@@ -174,10 +175,8 @@ impl Site {
             governs,
             is_auditor,
         };
-        let (names, lag) = (
-            self.names(&rpc, status.height).await?,
-            self.chain_height().saturating_sub(status.final_height),
-        );
+        let names = self.names(&rpc, status.height).await?;
+        let lag = self.chain_height().saturating_sub(status.final_height);
         Ok(Visit {
             site: self,
             rpc,

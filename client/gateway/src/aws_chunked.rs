@@ -65,7 +65,8 @@ impl Framing {
 
     /// Consumes the next bytes of the body, and appends what `s3s` is to read to `out`.
     pub(crate) fn feed(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> S3Result {
-        let (original, mut split) = (bytes.clone(), Vec::new());
+        let original = bytes.clone();
+        let mut split = Vec::new();
         while !bytes.is_empty() {
             match &mut self.at {
                 Position::Header(line) => {
@@ -153,15 +154,13 @@ mod tests {
     use super::*;
 
     fn feed(is_signed: bool, body: &str, step: usize) -> Result<String, String> {
-        let (mut framing, mut out) = (
-            Framing {
-                is_signed,
-                left: 1 << 30,
-                at: Position::Header(vec![]),
-                gathered: vec![],
-            },
-            VecDeque::new(),
-        );
+        let mut framing = Framing {
+            is_signed,
+            left: 1 << 30,
+            at: Position::Header(vec![]),
+            gathered: vec![],
+        };
+        let mut out = VecDeque::new();
         for part in body.as_bytes().chunks(step) {
             framing
                 .feed(Bytes::copy_from_slice(part), &mut out)

@@ -249,13 +249,12 @@ impl Download {
     }
 
     fn read(&self, number: usize) -> Part {
-        let (content, client, file, pool) = (
-            self.content.clone(),
-            self.client.clone(),
-            self.file.clone(),
-            self.pool,
-        );
-        let (id, length) = (self.file.chunks()[number], self.file.chunk_length(number));
+        let content = self.content.clone();
+        let client = self.client.clone();
+        let file = self.file.clone();
+        let pool = self.pool;
+        let id = self.file.chunks()[number];
+        let length = self.file.chunk_length(number);
         let offset = number as u64 * u64::from(self.file.chunk_size());
         let within = self.range.start.saturating_sub(offset) as usize
             ..(self.range.end - offset).min(length.into()) as usize;
@@ -361,7 +360,8 @@ impl Content {
         (pool, file, number): (PoolId, &Manifest, usize),
         within: &Range<usize>,
     ) -> Option<Bytes> {
-        let (id, mut bytes) = (file.chunks()[number], Vec::new());
+        let id = file.chunks()[number];
+        let mut bytes = Vec::new();
         for leaf in (within.start / LEAF) as u32..within.end.div_ceil(LEAF) as u32 {
             let reading = client
                 .read_leaf(pool, file, number, leaf)
@@ -395,7 +395,8 @@ mod tests {
 
     #[test]
     fn a_full_cache_keeps_the_latest_chunks() {
-        let (cache, chunk) = (cache(64 << 20), Bytes::from(vec![0; 4 << 20]));
+        let cache = cache(64 << 20);
+        let chunk = Bytes::from(vec![0; 4 << 20]);
         let key = |number: u8| (ChunkId([number; 32]), None);
         (0..100).for_each(|number| cache.insert(key(number), [chunk.clone()].into()));
         assert!((96..100).all(|number| cache.contains_key(&key(number))));

@@ -107,10 +107,8 @@ impl Digests {
 
     /// Verifies the body, and returns its MD5 and its checksum.
     pub(crate) fn finish(self, trailers: &HeaderMap) -> S3Result<([u8; 16], Option<Sum>)> {
-        let (md5, sum) = (
-            self.md5.finalize(),
-            self.algorithm.zip(finalize(self.hasher)),
-        );
+        let md5 = self.md5.finalize();
+        let sum = self.algorithm.zip(finalize(self.hasher));
         if self.expected_md5.is_some_and(|expected| expected != md5) {
             return Err(s3_error!(BadDigest, "the body does not match Content-MD5"));
         }

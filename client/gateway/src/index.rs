@@ -70,7 +70,9 @@ pub(crate) async fn index(
     })
     .await?;
     let rest = stream::try_unfold(next, move |after| {
-        let (call, bucket, prefix) = (call.clone(), bucket.clone(), prefix.clone());
+        let call = call.clone();
+        let bucket = bucket.clone();
+        let prefix = prefix.clone();
         async move {
             if after.is_some() {
                 page(&call, &bucket, &prefix, after).await

@@ -70,7 +70,8 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
             timeout_ms: CLUSTER_TIMEOUT_MS,
             ..ClientConfig::new(config.identity_dir.clone(), config.metadata.clone())
         };
-        let (store, metrics) = (Client::open(&client).await?, Metrics::of_process(ROLE)?);
+        let store = Client::open(&client).await?;
+        let metrics = Metrics::of_process(ROLE)?;
         let listener = TcpListener::bind(config.listen)
             .await
             .map_err(|e| format!("cannot listen on {}: {e}", config.listen))?;

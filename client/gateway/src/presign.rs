@@ -80,7 +80,8 @@ impl Signer {
             now.second()
         );
         let scope = format!("{day}/{}/s3/aws4_request", self.region);
-        let (credential, expires) = (format!("{}/{scope}", self.key), ttl.as_secs().to_string());
+        let credential = format!("{}/{scope}", self.key);
+        let expires = ttl.as_secs().to_string();
         let query = [
             ("X-Amz-Algorithm", "AWS4-HMAC-SHA256"),
             ("X-Amz-Credential", &credential),
@@ -89,10 +90,8 @@ impl Signer {
             ("X-Amz-SignedHeaders", "host"),
         ];
         let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode_component(value));
-        let (path, query) = (
-            encode_path(path),
-            query.iter().map(pair).collect::<Vec<_>>().join("&"),
-        );
+        let path = encode_path(path);
+        let query = query.iter().map(pair).collect::<Vec<_>>().join("&");
         let request = format!("GET\n/{path}\n{query}\nhost:{host}\n\nhost\nUNSIGNED-PAYLOAD");
         let hash = to_hex(digest::digest(&digest::SHA256, request.as_bytes()).as_ref());
         let message = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{hash}");

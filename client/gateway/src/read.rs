@@ -82,12 +82,10 @@ impl S3Route for Reads {
             method,
             ..
         } = request;
-        let (call, read) = (
-            Call::of(&extensions)?,
-            extensions
-                .remove::<Read>()
-                .ok_or_else(|| s3_error!(InternalError))?,
-        );
+        let call = Call::of(&extensions)?;
+        let read = extensions
+            .remove::<Read>()
+            .ok_or_else(|| s3_error!(InternalError))?;
         if read.is_index {
             return Box::pin(index::index(call, bucket_name(&read.bucket)?, read.key)).await;
         }

@@ -38,7 +38,9 @@ pub(crate) async fn serve(
     (limit, drain): (usize, Duration),
     shutdown: Shutdown,
 ) {
-    let (front, tasks, mut open) = (Arc::new(front), TaskTracker::new(), VecDeque::new());
+    let front = Arc::new(front);
+    let tasks = TaskTracker::new();
+    let mut open = VecDeque::new();
     while let Some(accepted) = shutdown.or(listener.accept()).await {
         let Ok((stream, from)) = accepted else {
             tokio::time::sleep(ACCEPT_RETRY).await;
@@ -56,10 +58,8 @@ pub(crate) async fn serve(
             shutdown: shutdown.clone(),
         };
         open.push_back(Arc::downgrade(&connection.activity));
-        let (evicted, acceptor) = (
-            connection.activity.evicted.clone(),
-            tls.as_mut().map(|tls| tls.acceptor().clone()),
-        );
+        let evicted = connection.activity.evicted.clone();
+        let acceptor = tls.as_mut().map(|tls| tls.acceptor().clone());
         tasks.spawn(evicted.run_until_cancelled_owned(async move {
             let Some(acceptor) = acceptor else {
                 return connection.serve(stream).await;

@@ -55,7 +55,8 @@ impl Network {
     /// Returns a light client for `epoch`, built by verifying each epoch-ending checkpoint since the genesis,
     /// and those checkpoints.
     pub async fn light_at(&self, client: &WsClient, epoch: u64) -> Result<Followed, ChainError> {
-        let (mut light, mut ends) = (LightClient::new(&self.genesis)?, Vec::new());
+        let mut light = LightClient::new(&self.genesis)?;
+        let mut ends = Vec::new();
         for ended in 0..epoch {
             let known = self.epochs().ends.get(ends.len()).cloned();
             let end = match known {

@@ -257,7 +257,8 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
         path: path.display().to_string(),
         why: why.to_string(),
     };
-    let (authorities, token) = (&access.authorities, &access.token);
+    let authorities = &access.authorities;
+    let token = &access.token;
     let mut roots = rustls::RootCertStore::empty();
     let pem = text::read_trimmed(authorities).map_err(|e| at(authorities, &e))?;
     for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {

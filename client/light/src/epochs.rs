@@ -45,7 +45,8 @@ impl Epochs {
 
     /// Records a verified checkpoint, or rejects it as outdated.
     pub(crate) fn accept(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ChainError> {
-        let (epoch, before) = (certified.checkpoint.epoch.0, (self.current(), self.newest));
+        let epoch = certified.checkpoint.epoch.0;
+        let before = (self.current(), self.newest);
         // On an idle chain, the end of an epoch stays the newest checkpoint.
         let is_last_end = self
             .ends

@@ -57,7 +57,8 @@ pub fn harm_of_membership(
         .filter(|key| !is_running(key))
         .collect();
     let quorum = Quorum::new(u32::try_from(keys.len()).ok()?).ok()?.quorum() as usize;
-    let (size, running) = (keys.len(), keys.len() - down.len());
+    let size = keys.len();
+    let running = keys.len() - down.len();
     let down: Vec<String> = down.iter().map(ToString::to_string).collect();
     (running < quorum).then(|| {
         let down = down.join(", ");
@@ -78,7 +79,8 @@ pub fn harm_of_deletion(answers: &Answers, map_version: u64) -> Option<String> {
         );
     }
     heard(answers).find_map(|status| {
-        let (name, archive) = (&status.name, status.archive.as_ref()?);
+        let name = &status.name;
+        let archive = status.archive.as_ref()?;
         match &archive.gap {
             Some(gap) => Some(format!(
                 "{name} is still repairing the chain's archive: {gap}"

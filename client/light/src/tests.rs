@@ -42,11 +42,13 @@ fn findings_follow_from_what_validators_say() {
     three[3] = silent(4);
     assert_eq!(codes(&three), ["CHAIN_AT_RISK", "VALIDATORS_SILENT"]);
     let mut two = all(2);
-    (two[2], two[3]) = (silent(3), silent(4));
+    two[2] = silent(3);
+    two[3] = silent(4);
     assert_eq!(codes(&two), ["CHAIN_STOPPED", "VALIDATORS_SILENT"]);
     assert_eq!(codes(&[silent(1), silent(2)]), ["CHAIN_UNREACHABLE"]);
     let mut odd = all(4);
-    (odd[0], odd[1]) = (answer(1, "diverged", 4), answer(2, "waiting", 4));
+    odd[0] = answer(1, "diverged", 4);
+    odd[1] = answer(2, "waiting", 4);
     assert_eq!(
         codes(&odd),
         ["CHAIN_AT_RISK", "CHAIN_WAITS", "VALIDATOR_DIVERGED"]
@@ -205,19 +207,31 @@ fn each_condition_of_a_validator_has_a_finding() {
         ),
         (found(|s| s.followers_open = true), "FOLLOWERS_OPEN"),
         (
-            found(|s| (s.height, s.underbacked_assets) = (s.height + 1, vec![2])),
+            found(|s| {
+                s.height = s.height + 1;
+                s.underbacked_assets = vec![2];
+            }),
             "POINT_UNDERBACKED",
         ),
         (
-            found(|s| (s.height, s.overdue_merchants) = (s.height + 1, vec!["Tea".into()])),
+            found(|s| {
+                s.height = s.height + 1;
+                s.overdue_merchants = vec!["Tea".into()];
+            }),
             "DEPOSIT_OVERDUE",
         ),
         (
-            found(|s| (s.height, s.seated_offenders) = (s.height + 1, vec![s.key])),
+            found(|s| {
+                s.height = s.height + 1;
+                s.seated_offenders = vec![s.key];
+            }),
             "OFFENDER_SEATED",
         ),
         (
-            found(|s| (s.height, s.storage_unattested) = (s.height + 1, true)),
+            found(|s| {
+                s.height = s.height + 1;
+                s.storage_unattested = true;
+            }),
             "STORAGE_UNATTESTED",
         ),
         (
@@ -239,7 +253,10 @@ fn each_condition_of_a_validator_has_a_finding() {
             .ends_with("vote log lost: validator-3, validator-4")
     );
     assert_eq!(halt_of(&four(|_, _| {})), None);
-    let rejected = four(|_, status| (status.seat, status.connected) = (None, 0));
+    let rejected = four(|_, status| {
+        status.seat = None;
+        status.connected = 0;
+    });
     assert!(halt_of(&rejected).unwrap().contains("followers.allow"));
 }
 
@@ -277,10 +294,8 @@ fn deletion_waits_for_a_scan_without_gaps_after_the_restore() {
         };
         harm_of_deletion(&four(|n, status| status.archive = pick(n)), 70_000).is_some()
     };
-    let (before, after) = (
-        archive(None, None, Some(9)),
-        archive(None, None, Some(69_990)),
-    );
+    let before = archive(None, None, Some(9));
+    let after = archive(None, None, Some(69_990));
     assert!(harm(before.clone(), before.clone()));
     assert!(
         harm(after.clone(), before),

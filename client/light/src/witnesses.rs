@@ -143,7 +143,8 @@ impl Network {
             Ok(found) => return Ok(found),
             Err(error) => error,
         };
-        let (mut witnesses, mut responses) = (self.witnesses(), FuturesUnordered::new());
+        let mut witnesses = self.witnesses();
+        let mut responses = FuturesUnordered::new();
         for validator in &self.validators {
             let request = &request;
             responses.push(async move {
@@ -155,7 +156,9 @@ impl Network {
             });
         }
         // Each kind of negative response needs its own witnesses.
-        let (mut rejecting, mut missing, mut rejection) = (self.witnesses(), None, None);
+        let mut rejecting = self.witnesses();
+        let mut missing = None;
+        let mut rejection = None;
         while let Some(response) = responses.next().await {
             match response {
                 Some((_, _, Ok(found))) => return Ok(found),

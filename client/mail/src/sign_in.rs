@@ -52,10 +52,8 @@ pub fn check_response(challenge: &str, response: &str) -> Option<(AccountId, Pub
     let [account, key, first, second] = parts[..] else {
         return None;
     };
-    let (account, signature) = (
-        AccountId(account),
-        [first, second].concat().try_into().ok()?,
-    );
+    let account = AccountId(account);
+    let signature = [first, second].concat().try_into().ok()?;
     Zip215
         .check(&key, &signed(challenge, &account), &signature)
         .then_some((account, key))

@@ -269,7 +269,8 @@ impl Client {
     ///
     /// `NotFound` if the bucket does not exist, or if a file is deleted during the scan.
     pub async fn bucket_grades(&self, bucket: BucketName) -> Result<GradeCounts, ClientError> {
-        let (mut counts, mut after) = (GradeCounts::default(), None);
+        let mut counts = GradeCounts::default();
+        let mut after = None;
         loop {
             let (page, more) = self
                 .list(bucket.clone(), String::new(), after, 1000)

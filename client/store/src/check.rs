@@ -113,12 +113,14 @@ impl Client {
         while sampled.len() < sample.min(count) {
             sampled.insert(u64::from_le_bytes(wmall_base::random::bytes()) as usize % count);
         }
-        let (mut waiting, mut running) = (all_chunks(&manifest).enumerate(), JoinSet::new());
+        let mut waiting = all_chunks(&manifest).enumerate();
+        let mut running = JoinSet::new();
         loop {
             while running.len() < PARALLEL
                 && let Some((number, (chunk, length))) = waiting.next()
             {
-                let (store, read) = (self.inner.clone(), sampled.contains(&number));
+                let store = self.inner.clone();
+                let read = sampled.contains(&number);
                 running.spawn_boxed(async move {
                     store.check_chunk(pool, chunk, length, ack).await?;
                     if read {
@@ -172,7 +174,9 @@ impl ClientInner {
         };
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
-        let (mut signed, mut slots, mut last) = (Vec::<DiskId>::new(), Vec::<u8>::new(), None);
+        let mut signed = Vec::<DiskId>::new();
+        let mut slots = Vec::<u8>::new();
+        let mut last = None;
         let mut counted = Promised::count(&topology, row, (scheme, ack), signed.iter().copied());
         for place in self.map.places(&topology, row, usize::from(chunk.0[31])) {
             // A slot that is moving between two disks counts once.

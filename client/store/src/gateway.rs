@@ -40,10 +40,8 @@ impl Client {
         scopes: Vec<Scope>,
         ttl: Option<Duration>,
     ) -> Result<(KeyId, Secret), ClientError> {
-        let (id, secret) = (
-            KeyId(wmall_base::random::bytes()),
-            Secret(wmall_base::random::bytes()),
-        );
+        let id = KeyId(wmall_base::random::bytes());
+        let secret = Secret(wmall_base::random::bytes());
         let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
         self.administer(UserCommand::CreateKey {
             id,
@@ -339,8 +337,10 @@ impl Client {
         leaf: u32,
     ) -> Option<Bytes> {
         file.chunks().get(number)?;
-        let ((chunk, origin), length) = (Origin::chunk(file, number), file.chunk_length(number));
-        let (map, offset) = (&self.inner.map, leaf.checked_mul(LEAF as u32)?);
+        let (chunk, origin) = Origin::chunk(file, number);
+        let length = file.chunk_length(number);
+        let map = &self.inner.map;
+        let offset = leaf.checked_mul(LEAF as u32)?;
         let topology = map.topology();
         let scheme =
             Some(topology.pools.get(&pool)?.pool.scheme).filter(|scheme| !scheme.is_striped())?;

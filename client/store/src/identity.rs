@@ -107,12 +107,11 @@ impl Client {
     ///
     /// Only the [common errors](Client#errors).
     pub async fn tokens(&self) -> Result<Vec<TokenRecord>, ClientError> {
-        let (of_gateways, mut all) = (
-            self.supports_gateways()
-                .await?
-                .then_some(Query::GatewayTokens),
-            Vec::new(),
-        );
+        let of_gateways = self
+            .supports_gateways()
+            .await?
+            .then_some(Query::GatewayTokens);
+        let mut all = Vec::new();
         for query in std::iter::once(Query::Tokens).chain(of_gateways) {
             let QueryReply::Tokens(tokens) = self.inner.read(query).await? else {
                 return Err(unexpected().into());

@@ -124,7 +124,8 @@ mod tests {
 
     #[test]
     fn a_read_is_late_at_the_95th_percentile_within_bounds() {
-        let (mut latency, now) = (Latency::default(), Instant::now());
+        let mut latency = Latency::default();
+        let now = Instant::now();
         assert_eq!(
             latency.hedge_delay(1000),
             MAX_HEDGE_DELAY,

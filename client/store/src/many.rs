@@ -58,7 +58,8 @@ impl Client {
     {
         let client = self.clone();
         in_order(files.map(move |(options, content)| {
-            let (client, content): (_, Bytes) = (client.clone(), content.into());
+            let client = client.clone();
+            let content: Bytes = content.into();
             (content.len(), async move {
                 client.put(&mut &content[..], &options).await
             })
@@ -120,7 +121,9 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T, ClientError>> + Send + 'static,
 {
-    let (mut jobs, mut running, mut bytes) = (Box::pin(jobs.fuse()), VecDeque::new(), 0);
+    let mut jobs = Box::pin(jobs.fuse());
+    let mut running = VecDeque::new();
+    let mut bytes = 0;
     stream::poll_fn(move |context| {
         while running.len() < WINDOW_FILES
             && bytes < WINDOW_BYTES

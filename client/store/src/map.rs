@@ -41,7 +41,9 @@ pub(crate) struct TopologyCache(Mutex<TopologyView>);
 impl TopologyCache {
     pub(crate) fn new() -> Self {
         let topology = Arc::new(Topology::empty());
-        let (suspects, avoided, latency) = (HashSet::new(), HashMap::new(), Latency::default());
+        let suspects = HashSet::new();
+        let avoided = HashMap::new();
+        let latency = Latency::default();
         Self(Mutex::new(TopologyView {
             topology,
             suspects,

@@ -171,7 +171,8 @@ impl Client {
     ///
     /// `NotFound` if the bucket does not exist, `Unsupported` below feature level 3.
     pub async fn purge_trash(&self, bucket: BucketName) -> Result<u64, ClientError> {
-        let (mut count, mut after) = (0, None);
+        let mut count = 0;
+        let mut after = None;
         loop {
             let (page, more) = self
                 .trash(bucket.clone(), String::new(), after, 1000)
@@ -436,11 +437,9 @@ impl Client {
             Err(error) if error.code == ErrorCode::BadRequest && !delimiter.is_empty() => {}
             Err(error) => return Err(error.into()),
         }
-        let (limit, mut entries, mut cursor) = (
-            limit.clamp(1, 1000) as usize,
-            Vec::<ListEntry>::new(),
-            after.clone(),
-        );
+        let limit = limit.clamp(1, 1000) as usize;
+        let mut entries = Vec::<ListEntry>::new();
+        let mut cursor = after.clone();
         loop {
             let (page, more) = self
                 .list(bucket.clone(), prefix.into(), cursor, 1000)

@@ -77,10 +77,8 @@ pub(crate) struct Queues {
 
 impl Queues {
     pub(crate) fn new() -> Self {
-        let (data, metadata) = (
-            (MAX_DATA_ITEMS, MAX_DATA_BYTES),
-            (MAX_METADATA_ITEMS, usize::MAX),
-        );
+        let data = (MAX_DATA_ITEMS, MAX_DATA_BYTES);
+        let metadata = (MAX_METADATA_ITEMS, usize::MAX);
         Self {
             puts: Combiner::new(data),
             reads: Combiner::new(data),

@@ -91,7 +91,8 @@ impl ReaderKey {
         if let Some(key) = Self::load(identity_dir)? {
             return Ok((key, None));
         }
-        let (key, path) = (Self::generate(), identity_dir.join(READER_KEY));
+        let key = Self::generate();
+        let path = identity_dir.join(READER_KEY);
         let part = path.with_extension(format!(
             "{:x}",
             u64::from_le_bytes(wmall_base::random::bytes())

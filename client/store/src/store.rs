@@ -330,7 +330,8 @@ impl ClientInner {
 
     /// Sends a request to the leader, retrying until the deadline.
     pub(crate) async fn ask(&self, request: MetadataRequest) -> Result<Response, RpcError> {
-        let (request, ends_wait) = (Request::from(request), EndsWait(self));
+        let request = Request::from(request);
+        let ends_wait = EndsWait(self);
         let answer = loop {
             let begun = self.running.now();
             let answer = self

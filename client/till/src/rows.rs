@@ -292,11 +292,10 @@ impl<const N: usize> Rows<N> {
         self.reader
             .read_byte_record(&mut self.record)
             .map_err(std::io::Error::from)?;
-        let (bytes, is_cut_off) = (self.record.as_slice(), self.reader.get_ref().limit() == 0);
-        let (inner, is_open) = (
-            bytes.iter().filter(|byte| **byte == b'\n').count() as u64,
-            bytes.ends_with(END),
-        );
+        let bytes = self.record.as_slice();
+        let is_cut_off = self.reader.get_ref().limit() == 0;
+        let inner = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
+        let is_open = bytes.ends_with(END);
         self.line = self
             .reader
             .position()
@@ -348,7 +347,8 @@ impl<const N: usize> Rows<N> {
     /// after an invalid row.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, [String; N])>, TillError> {
         while !self.has_ended && self.advance()? {
-            let (fields, line) = (fields(&self.record), self.line);
+            let fields = fields(&self.record);
+            let line = self.line;
             let is_comment = self.record.len() == 1
                 && fields
                     .first()
@@ -417,10 +417,8 @@ impl<const N: usize> Rows<N> {
                 ));
             }
             // Some tills end every row with a separator. In only some rows, it means that a field was split.
-            let (width, first) = (
-                self.record.len(),
-                *self.widths.1.get_or_insert(self.record.len()),
-            );
+            let width = self.record.len();
+            let first = *self.widths.1.get_or_insert(self.record.len());
             let is_uneven = width != first && width.max(first) > self.widths.0;
             if is_uneven && width < first {
                 let why = format!("the row has {width} fields, but the first row has {first}");

@@ -174,7 +174,8 @@ fn a_mark_that_could_separate_thousands_needs_evidence() {
 
 #[test]
 fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
-    let (directory, merchant) = (tempfile::tempdir().unwrap(), AccountId([1; 32]));
+    let directory = tempfile::tempdir().unwrap();
+    let merchant = AccountId([1; 32]);
     let open = |merchant| Queue::<Queued>::open(directory.path(), &merchant);
     let sale = |reference: &str, points| Queued {
         reference: reference.into(),

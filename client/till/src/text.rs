@@ -112,7 +112,8 @@ struct LineFeeds<R> {
 impl<R: Read> Read for LineFeeds<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let (read, mut kept) = (self.source.read(buffer)?, 0);
+            let read = self.source.read(buffer)?;
+            let mut kept = 0;
             for at in 0..read {
                 let byte = buffer[at];
                 if !(std::mem::replace(&mut self.is_after_return, byte == b'\r') && byte == b'\n') {

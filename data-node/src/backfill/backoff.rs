@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn backoff_doubles_and_resets_on_success_or_liveness_change() {
-        let (mut left_out, start) = (Backoff::default(), Instant::now());
+        let mut left_out = Backoff::default();
+        let start = Instant::now();
         let mut at = start;
         let mut lengths = Vec::new();
         for _ in 0..8 {
@@ -104,7 +105,8 @@ mod tests {
 
     #[test]
     fn backoff_table_is_bounded_and_evicts_expired_groups() {
-        let (mut left_out, start) = (Backoff::default(), Instant::now());
+        let mut left_out = Backoff::default();
+        let start = Instant::now();
         for n in 0..MAX_PAUSED_GROUPS as u32 {
             assert!(left_out.add((PoolId(1), PgId(n)), start));
         }

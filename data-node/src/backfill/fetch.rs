@@ -41,10 +41,8 @@ impl Backfiller {
         piece: &MissingPiece,
     ) -> Result<(SignedReceipt, bool), RpcError> {
         let _frame = Frame::enter("fetching a piece");
-        let (digest, begun) = (
-            piece.digests.get(usize::from(piece.slot)).copied(),
-            Instant::now(),
-        );
+        let digest = piece.digests.get(usize::from(piece.slot)).copied();
+        let begun = Instant::now();
         let header = |digest: Option<PieceDigest>| PieceHeader {
             pool: piece.pool,
             chunk: piece.chunk,
@@ -73,7 +71,8 @@ impl Backfiller {
                 .await
                 .map(|(shard, crc, digest)| (vec![shard], crc, Some(digest)))?,
         };
-        let (header, begun) = (header(digest), Instant::now());
+        let header = header(digest);
+        let begun = Instant::now();
         // The expected digest may only be known now, so check the local piece again.
         if let Some(receipt) = vouched(disk, header).await? {
             self.throttle(begun).await;
@@ -108,7 +107,10 @@ impl Backfiller {
             .and_then(|s| piece.digests.get(usize::from(s)))
             .copied()
             .unwrap_or(piece.chunk.0);
-        let (mut parts, mut hasher, mut crc, mut at) = (Vec::new(), blake3::Hasher::new(), 0, 0);
+        let mut parts = Vec::new();
+        let mut hasher = blake3::Hasher::new();
+        let mut crc = 0;
+        let mut at = 0;
         let mut round_trip = Duration::ZERO;
         while at < length {
             let begun = Instant::now();
@@ -236,7 +238,8 @@ impl Backfiller {
                 }
             }
         }
-        let (mut running, mut had) = (JoinSet::new(), shards.iter().flatten().count());
+        let mut running = JoinSet::new();
+        let mut had = shards.iter().flatten().count();
         let mut last = RpcError::new(
             ErrorCode::Unavailable,
             "too few shards are available to reconstruct the piece",
@@ -245,7 +248,8 @@ impl Backfiller {
             while had + running.len() < scheme.needed()
                 && let Some((slot, disk, target)) = waiting.next()
             {
-                let (filler, piece) = (self.clone(), piece.clone());
+                let filler = self.clone();
+                let piece = piece.clone();
                 let length = scheme.piece_length(piece.length);
                 running.spawn_boxed(progress::inherit(async move {
                     (

@@ -105,7 +105,8 @@ mod tests {
 
     #[tokio::test]
     async fn fetches_are_serialized_only_while_clients_are_active() {
-        let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
+        let turns = FetchLimiter::new();
+        let load = ForegroundLoad::new();
         let mut held: Vec<_> = (0..NODE_PERMITS)
             .map(|_| poll_once(turns.next(&load, 1)).expect("a turn"))
             .collect();
@@ -126,7 +127,8 @@ mod tests {
 
     #[tokio::test]
     async fn long_chunks_take_the_place_of_several() {
-        let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
+        let turns = FetchLimiter::new();
+        let load = ForegroundLoad::new();
         assert_eq!(
             [1, 4 << 20, 6 << 20, 16 << 20, u32::MAX].map(places),
             [1, 1, 2, 4, 4]
@@ -145,7 +147,8 @@ mod tests {
 
     #[tokio::test]
     async fn slow_fetch_releases_the_exclusive_permit() {
-        let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
+        let turns = FetchLimiter::new();
+        let load = ForegroundLoad::new();
         load.record(Instant::now() + Duration::from_secs(3600));
         let first = poll_once(turns.next(&load, 1))
             .expect("one may")
@@ -162,7 +165,8 @@ mod tests {
 
     #[tokio::test]
     async fn disks_that_hang_do_not_keep_all_turns() {
-        let (turns, load) = (FetchLimiter::new(), ForegroundLoad::new());
+        let turns = FetchLimiter::new();
+        let load = ForegroundLoad::new();
         let mut hang = Vec::new();
         for _ in 0..NODE_PERMITS {
             let turn = poll_once(turns.next(&load, 1))

@@ -104,7 +104,8 @@ impl Backfiller {
         shutdown: Shutdown,
     ) {
         let _frame = Frame::enter("backfill");
-        let (mut pause, mut backoff) = (FIRST_PAUSE, Backoff::default());
+        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::default();
         while !shutdown.is_requested() {
             let is_due = disk
                 .id()
@@ -151,7 +152,8 @@ impl Backfiller {
             if groups.is_empty() {
                 return Ok(());
             }
-            let (now, mut crowded) = (Instant::now(), false);
+            let now = Instant::now();
+            let mut crowded = false;
             for group in groups {
                 let is_new = seen.insert(group);
                 if got.contains(&group) || !missed.contains(&group) {
@@ -184,7 +186,8 @@ impl Backfiller {
         id: DiskId,
         exclude: Vec<PgKey>,
     ) -> Result<Filled, RpcError> {
-        let (mut filled, mut after) = (Filled::default(), None);
+        let mut filled = Filled::default();
+        let mut after = None;
         // Groups with failed fetches keep their dirty marks, without holding up the other groups.
         let mut failed: BTreeMap<PgKey, Failed> = BTreeMap::new();
         let mut open: Option<((u64, u64), Vec<PgKey>)> = None;
@@ -399,9 +402,11 @@ impl Backfiller {
         disk: &Arc<DiskStore>,
         pieces: Vec<MissingPiece>,
     ) -> Result<(Vec<(SignedReceipt, bool)>, Vec<(MissingPiece, bool)>), RpcError> {
-        let (mut receipts, mut missed) = (Vec::with_capacity(pieces.len()), Vec::new());
+        let mut receipts = Vec::with_capacity(pieces.len());
+        let mut missed = Vec::new();
         // Large chunks count as several fetches, so that one hung disk cannot hold all of the node's permits.
-        let (mut running, mut under_way) = (JoinSet::new(), 0);
+        let mut running = JoinSet::new();
+        let mut under_way = 0;
         let mut waiting = pieces.into_iter().peekable();
         loop {
             while running.len() < self.load.fetches(PARALLEL, Instant::now())
@@ -410,7 +415,8 @@ impl Backfiller {
             {
                 let places = places(piece.length);
                 under_way += places;
-                let (backfiller, disk) = (self.clone(), disk.clone());
+                let backfiller = self.clone();
+                let disk = disk.clone();
                 running.spawn_boxed(async move {
                     let Some(turn) = backfiller.limiter.next(&backfiller.load, places).await else {
                         return (places, Err((piece, false)));

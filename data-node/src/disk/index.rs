@@ -92,11 +92,10 @@ impl Index {
                 .map(u64::from_be_bytes);
             live_bytes.extend(segment.zip(decode_pair(&value).map(|p| p.0)));
         }
-        let (reader, touched) = (IndexReader(store), BTreeSet::new());
-        let (early, end) = (
-            Some(HashMap::new()),
-            position.map_or((0, 0), |p| (p.segment, p.offset)),
-        );
+        let reader = IndexReader(store);
+        let touched = BTreeSet::new();
+        let early = Some(HashMap::new());
+        let end = position.map_or((0, 0), |p| (p.segment, p.offset));
         Ok((
             Self {
                 reader,
@@ -260,7 +259,8 @@ impl Index {
         header: &PieceHeader,
         position: Position,
     ) -> Result<bool, StoreError> {
-        let (key, mark) = (header.key(), header.upload.started_ms());
+        let key = header.key();
+        let mark = header.upload.started_ms();
         match self.held(batch, &key)? {
             Some(mut held) if held.located.state != PieceState::Trash => {
                 if mark > held.held_until_ms {
@@ -272,7 +272,8 @@ impl Index {
             _ => {
                 if let Some(early) = &mut self.early {
                     let (before, at) = early.entry(key).or_insert((0, position));
-                    (*before, *at) = (mark.max(*before), position.max(*at));
+                    *before = mark.max(*before);
+                    *at = position.max(*at);
                 }
                 Ok(false)
             }

@@ -113,7 +113,8 @@ impl IndexWriter {
         signer: Arc<DiskSigner>,
         work: mpsc::Sender<IndexOp>,
     ) -> Self {
-        let (moving, batch) = (HashMap::new(), IndexBatch::default());
+        let moving = HashMap::new();
+        let batch = IndexBatch::default();
         Self {
             flusher: IndexFlusher::new(index.reader(), stats.clone()),
             index,
@@ -303,7 +304,8 @@ impl IndexWriter {
     /// receipt for the replaced shard, and only they know which digest was committed.
     fn report_replaced(&self, key: &PoolChunk) -> Result<(), StoreError> {
         if let Some(held) = self.index.held(&self.batch, key)? {
-            let (slot, digest) = (held.located.slot, held.located.digest(key));
+            let slot = held.located.slot;
+            let digest = held.located.digest(key);
             self.stats.add_doubted(DoubtedPiece {
                 key: *key,
                 slot,

@@ -115,7 +115,8 @@ mod tests {
     #[test]
     fn a_disk_is_remembered_by_its_folder_and_a_damaged_file_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
-        let (here, there) = (disk(Path::new("/a")), disk(Path::new("/b")));
+        let here = disk(Path::new("/a"));
+        let there = disk(Path::new("/b"));
         let mut places = KnownFolders::load(folder.path()).unwrap();
         assert_eq!(places.of(&here), None);
         places.record(&here, Incarnation([1; 16])).unwrap();

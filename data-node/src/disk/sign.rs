@@ -47,7 +47,8 @@ pub(super) struct DiskSigner {
 
 impl DiskSigner {
     pub(super) fn new(cluster: ClusterId, superblock: &Superblock) -> Self {
-        let (incarnation, key) = (superblock.incarnation, superblock.key);
+        let incarnation = superblock.incarnation;
+        let key = superblock.key;
         Self {
             cluster,
             incarnation,
@@ -139,8 +140,10 @@ impl DiskSigner {
         length: u32,
         nonce: [u8; 16],
     ) -> Option<SignedAttestation> {
-        let (disk, incarnation) = (self.id()?, self.incarnation);
-        let (pool, chunk) = (key.pool, key.chunk);
+        let disk = self.id()?;
+        let incarnation = self.incarnation;
+        let pool = key.pool;
+        let chunk = key.chunk;
         let attestation = Attestation {
             disk,
             incarnation,

@@ -192,9 +192,8 @@ mod tests {
 
     #[test]
     fn requested_piece_reports_are_bounded_and_never_flag_data_loss() {
-        let (stats, name) = (DiskStats::default(), |n: u32| {
-            NodeName::new(format!("user-{n}")).unwrap()
-        });
+        let stats = DiskStats::default();
+        let name = |n: u32| NodeName::new(format!("user-{n}")).unwrap();
         (0..1000).for_each(|n| stats.add_asked(key(n), &name(0)));
         stats.add_asked(key(5000), &name(1));
         assert_eq!(

@@ -279,7 +279,8 @@ impl DiskStore {
     pub(crate) fn usage(&self) -> Usage {
         let Counts { pieces, bytes } = self.stats.counts();
         let of = |n: &u64| self.journal.segment_bytes(*n).unwrap_or(0);
-        let (segments, live) = (self.journal.segments(), self.stats.live_bytes());
+        let segments = self.journal.segments();
+        let live = self.stats.live_bytes();
         let segment_bytes = segments.iter().map(of).sum();
         // Skip the active segment: its dead bytes count only once it is sealed.
         let full = segments.split_last().map_or(&[][..], |(_, full)| full);

@@ -67,7 +67,8 @@ pub enum FormatError {
 impl FormatError {
     /// Builds the error for a directory whose disk has disappeared.
     pub(crate) fn absent(disk: &DiskConfig, before: &KnownFolder) -> Self {
-        let (name, path) = (disk.name.clone(), disk.path.display().to_string());
+        let name = disk.name.clone();
+        let path = disk.path.display().to_string();
         Self::Absent {
             name,
             path,

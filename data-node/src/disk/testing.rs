@@ -29,7 +29,8 @@ fn options() -> Options {
 }
 
 fn header(n: u8, upload: u64) -> PieceHeader {
-    let (pool, chunk) = (PoolId(1), ChunkId::of(&[n; 200]));
+    let pool = PoolId(1);
+    let chunk = ChunkId::of(&[n; 200]);
     PieceHeader {
         pool,
         chunk,

@@ -105,7 +105,9 @@ impl Ranges {
         let this = Arc::new(self);
         let mut running = tokio::task::JoinSet::new();
         for disk in this.disks.iter() {
-            let (this, disk, shutdown) = (this.clone(), disk.clone(), shutdown.clone());
+            let this = this.clone();
+            let disk = disk.clone();
+            let shutdown = shutdown.clone();
             running.spawn_boxed(async move {
                 // Shutdown may cancel a request in flight.
                 let _ = shutdown.or(this.compare_loop(&disk)).await;
@@ -153,7 +155,8 @@ impl Ranges {
             }
         };
         let mut pass = Pass::new(&self.map.get().topology, id);
-        let (begun, groups) = (Instant::now(), pass.0.len());
+        let begun = Instant::now();
+        let groups = pass.0.len();
         while let Some((range, slot)) = pass.next().cloned().filter(|_| !disk.usage().failed) {
             let asked = Instant::now();
             let compared = self
@@ -187,7 +190,8 @@ impl Ranges {
         (id, slot): (DiskId, u8),
         whole: Range,
     ) -> Result<Compared, RpcError> {
-        let (mut open, mut outcome) = (vec![whole], Compared::Checked);
+        let mut open = vec![whole];
+        let mut outcome = Compared::Checked;
         for _ in 0..MAX_RANGE_REQUESTS {
             let Some(range) = open.pop() else {
                 return Ok(outcome);
@@ -296,7 +300,8 @@ async fn take(
     (id, slot): (DiskId, u8),
     range: &Range,
 ) -> Result<Option<(RangeClaim, BTreeSet<wmall_proto::ChunkId>)>, RpcError> {
-    let (store, range) = (disk.clone(), range.clone());
+    let store = disk.clone();
+    let range = range.clone();
     let taking = move || {
         let before = store.feed_position();
         let live = store
@@ -364,7 +369,8 @@ mod tests {
     fn topology() -> Topology {
         let row = |version, slots: [u32; 2], dirty| {
             let slots = slots.map(DiskId).to_vec();
-            let (dirty_at, sources) = (vec![dirty, None], vec![Vec::new(); 2]);
+            let dirty_at = vec![dirty, None];
+            let sources = vec![Vec::new(); 2];
             PgRow {
                 version,
                 slots,

@@ -60,7 +60,9 @@ impl Scrubber {
         let this = Arc::new(self);
         let mut running = tokio::task::JoinSet::new();
         for disk in this.disks.iter() {
-            let (this, disk, shutdown) = (this.clone(), disk.clone(), shutdown.clone());
+            let this = this.clone();
+            let disk = disk.clone();
+            let shutdown = shutdown.clone();
             running.spawn_boxed(async move { this.scrub(&disk, &shutdown).await });
         }
         while running.join_next().await.is_some() {}
@@ -126,7 +128,9 @@ impl Scrubber {
         let all = disk.usage().pieces.max(1);
         let share = self.pass.div_f64(all as f64).min(LONGEST_PAUSE);
         for key in &keys {
-            let (store, key, begun) = (disk.clone(), *key, Instant::now());
+            let store = disk.clone();
+            let key = *key;
+            let begun = Instant::now();
             let looked = wmall_tasks::blocking(move || store.look_cold(&key)).await;
             match looked {
                 Ok(Ok(Look::Bad(at))) => {

@@ -89,7 +89,8 @@ impl PutHandler {
         reservation.reach(memory).await;
         reservation.stop_growing();
 
-        let (mut plan, mut items) = (Plan::default(), Vec::with_capacity(requests.len()));
+        let mut plan = Plan::default();
+        let mut items = Vec::with_capacity(requests.len());
         for (index, request) in requests.iter().enumerate() {
             let bytes = data.split_to(request.length as usize);
             items.push(self.plan_chunk(&mut plan, &known, holder.role, (index, request), bytes));
@@ -101,7 +102,8 @@ impl PutHandler {
                 .endpoint
                 .allowance(plan.relays.values().map(|(target, _)| target));
         for (target, pieces) in plan.relays.into_values() {
-            let (endpoint, reservation) = (self.endpoint.clone(), reservation.clone());
+            let endpoint = self.endpoint.clone();
+            let reservation = reservation.clone();
             let relaying =
                 async move { reservation.track(relay(&endpoint, &target, pieces)).await };
             running.spawn_boxed(progress::inherit(relayed.track(relaying)).in_current_span());

@@ -88,11 +88,9 @@ impl Service {
                 "a claim must prove that the caller has the piece's bytes",
             )
         };
-        let (proof, turn, caller) = (
-            proof.ok_or_else(denied)?,
-            turn(&self.rooms.checks, caller).await?,
-            caller.clone(),
-        );
+        let proof = proof.ok_or_else(denied)?;
+        let turn = turn(&self.rooms.checks, caller).await?;
+        let caller = caller.clone();
         let is_proven = wmall_tasks::blocking(move || {
             let _turn = turn;
             disk.read(&piece, 0, piece.length as usize)

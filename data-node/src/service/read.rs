@@ -74,7 +74,8 @@ impl Service {
         replier: &mut Replier,
     ) -> Result<(), RpcError> {
         let found = self.find_range(holder, request)?;
-        let (answers, mut at) = (replier.answers(), found.start);
+        let answers = replier.answers();
+        let mut at = found.start;
         // Read the first part before starting the response, so that a disk error can still be returned as an
         // RPC error.
         let mut next = self.read_part(holder, &answers, &found, at).await?;

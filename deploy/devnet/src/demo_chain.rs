@@ -154,7 +154,8 @@ async fn ingest(
     files: &[PathBuf],
     say: Say<'_>,
 ) -> Result<u64, DevnetError> {
-    let (mut last, mut total) = (0, 0);
+    let mut last = 0;
+    let mut total = 0;
     for path in files {
         let bytes = std::fs::metadata(path).map_or(0, |file| file.len());
         if total + bytes > MAX_INGEST_BYTES {

@@ -38,7 +38,8 @@ pub(crate) fn add_parameters(sections: &mut Sections) {
 /// Gives every allocation and the foundation's only key to the operator, who passes some WMALL on to the merchants.
 pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetError> {
     let load = |name: &str| crate::merchants::key_of(layout, name);
-    let (chain, operator) = (connect(layout)?, load("operator")?);
+    let chain = connect(layout)?;
+    let operator = load("operator")?;
     let [financing, community, research, business, marketing, team] = [operator.account(); 6];
     let beneficiaries = Beneficiaries {
         financing,
@@ -66,10 +67,8 @@ pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetE
     }
     let outputs =
         (1..=merchants).map(|number| Ok((load(&format!("merchant-{number}"))?.account(), STAKE)));
-    let (asset, outputs) = (
-        chain.asset_by_symbol("WMALL").await.map_err(failed)?.id,
-        outputs.collect::<Result<_, DevnetError>>()?,
-    );
+    let asset = chain.asset_by_symbol("WMALL").await.map_err(failed)?.id;
+    let outputs = outputs.collect::<Result<_, DevnetError>>()?;
     act(
         &chain,
         &operator,

@@ -56,8 +56,8 @@ pub fn write_cluster(
                     node.address.to_bind(),
                     addresses(&metadata),
                 );
-                (raw.ops, raw.allow_plain_http) =
-                    (node.ops.map(OpsConfig::at), !raw.listen.ip().is_loopback());
+                raw.ops = node.ops.map(OpsConfig::at);
+                raw.allow_plain_http = !raw.listen.ip().is_loopback();
                 write(&config, raw.to_text())?;
             }
             NodeKind::Explorer => {
@@ -189,7 +189,8 @@ fn data_config(
         max_bytes: settings.max_bytes,
         weight: 100,
     });
-    let (listen, disks) = (node.address.to_bind(), disk.into_iter().collect());
+    let listen = node.address.to_bind();
+    let disks = disk.into_iter().collect();
     wmall_data_node::RawConfig {
         // Set `advertise` only if the node's address differs from the bound one, as a host name does.
         advertise: (Address::from(listen) != node.address).then(|| node.address.clone()),
@@ -295,7 +296,8 @@ mod tests {
     fn a_member_of_a_devnet_has_a_short_configuration_too() {
         let http = Some(([127, 0, 0, 1], 1).into());
         let member = |id: u64| {
-            let (name, port) = (format!("metadata-{id}"), 7000 + id as u16);
+            let name = format!("metadata-{id}");
+            let port = 7000 + id as u16;
             let join = ([127, 0, 0, 1], port + 1000).into();
             let kind = NodeKind::MetadataNode {
                 id,
@@ -310,7 +312,8 @@ mod tests {
                 ops: http,
             }
         };
-        let (folder, plans) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(member));
+        let folder = tempfile::tempdir().unwrap();
+        let plans = [1, 2, 3].map(member);
         let layout = write_cluster(folder.path(), &plans, &Settings::default()).unwrap();
         let text = fs::read_to_string(layout.config(&plans[0].name, &plans[0].kind)).unwrap();
         assert!(text.lines().count() < 20, "{text}");
@@ -333,7 +336,8 @@ mod tests {
     #[test]
     fn every_key_is_documented() {
         let plans = plans();
-        let (metadata, settings) = ([&plans[0]], Settings::default());
+        let metadata = [&plans[0]];
+        let settings = Settings::default();
         let address = || Some(plans[0].address.clone());
         let tls = || {
             Some(TlsFiles {
@@ -351,8 +355,10 @@ mod tests {
             })
         };
         let mut one = metadata_config(&plans[0], &metadata, &settings);
-        (one.advertise, one.join_advertise, one.ops, one.seeds) =
-            (address(), address(), ops(), addresses(&metadata));
+        one.advertise = address();
+        one.join_advertise = address();
+        one.ops = ops();
+        one.seeds = addresses(&metadata);
         one.first_feature_level = Some(1);
         let chain = || toml::from_str("validators = []\ngenesis = 'x'").ok();
         one.dashboard = Some(DashboardConfig {
@@ -364,7 +370,8 @@ mod tests {
         });
         one.backup = toml::from_str("dir = 'x'").ok();
         let mut other = data_config(&plans[1], &"z".parse().unwrap(), &metadata, &settings);
-        (other.advertise, other.ops) = (address(), ops());
+        other.advertise = address();
+        other.ops = ops();
         let client = wmall_client::ClientConfig::new("x".into(), addresses(&metadata));
         let client = wmall_client::ClientConfig {
             chain: chain(),

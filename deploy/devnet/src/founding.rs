@@ -32,10 +32,8 @@ pub fn write_validator(
 /// validators need.
 pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>, DevnetError> {
     const UNDELETE_MS: u64 = 600_000;
-    let (long, short) = (
-        long_bucket(chain).map_err(failed)?,
-        short_bucket(chain).map_err(failed)?,
-    );
+    let long = long_bucket(chain).map_err(failed)?;
+    let short = short_bucket(chain).map_err(failed)?;
     let kept = BucketRules {
         retention_ms: RETAIN_FOREVER_MS,
         ..BucketRules::default()

@@ -95,11 +95,9 @@ fn run_node(
     shutdown: &Shutdown,
     nodes: &mut JoinSet<Result<(), String>>,
 ) -> Result<(), DevnetError> {
-    let (path, shutdown, name) = (
-        layout.config(&plan.name, &plan.kind),
-        shutdown.clone(),
-        plan.name.clone(),
-    );
+    let path = layout.config(&plan.name, &plan.kind);
+    let shutdown = shutdown.clone();
+    let name = plan.name.clone();
     match plan.kind {
         NodeKind::MetadataNode { .. } => {
             let config = wmall_metadata_node::Config::load(&path);

@@ -135,7 +135,8 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
         decide(&chain, &council, body, lane).await?;
     }
     for (key, (name, symbol, price)) in shops {
-        let (merchant, fingerprint) = (key.account(), MemberSecret::of(&key).fingerprint());
+        let merchant = key.account();
+        let fingerprint = MemberSecret::of(&key).fingerprint();
         let money = reserve::Act::Attest {
             to: merchant,
             units: 2 * DEPOSIT,

@@ -117,7 +117,8 @@ fn holders(view: &ChunkView) -> String {
 /// of two below the number of leaves.
 fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
     let leaves = facts.chunks.len().min(LEAVES);
-    let (mut nodes, mut edges) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut edges = Vec::new();
     if leaves == 0 || facts.file.first > 0 {
         return (nodes, edges, 0.0);
     }

@@ -320,7 +320,8 @@ impl<'a> UsableSpace<'a> {
 /// a zone at most `per_zone × n`. The capacity thus grows more slowly than the demand, so a binary search
 /// finds `n`.
 fn max_bytes_per_slot(zones: &SpaceByZone<'_>, width: usize) -> u128 {
-    let (mut low, mut high) = (0u128, u128::from(u64::MAX));
+    let mut low = 0u128;
+    let mut high = u128::from(u64::MAX);
     while low < high {
         let middle = (low + high).div_ceil(2);
         if fits(zones, width, middle) {

@@ -30,7 +30,8 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
     let mut drained = snapshot.clone();
     for (disk, fact) in &mut drained.disks {
         if disks.contains(disk) {
-            (fact.draining, fact.drain_paused) = (true, false);
+            fact.draining = true;
+            fact.drain_paused = false;
             // The slots of a suspect disk wait until it returns or is marked down, but they are not stuck.
             if fact.state == DiskState::Suspect {
                 fact.state = DiskState::Up;
@@ -143,14 +144,10 @@ mod tests {
         let mut four = cluster(&[1, 2, 3, 4], rows);
         // A slot of the first replica set is moving from disk 4 to disk 1, and one of the last from disk 1 to
         // disk 4.
-        (
-            four.groups[0].slots[0].sources,
-            four.groups[0].slots[0].arriving,
-        ) = (vec![DiskId(4)], true);
-        (
-            four.groups[2].slots[2].sources,
-            four.groups[2].slots[2].arriving,
-        ) = (vec![DiskId(1)], true);
+        four.groups[0].slots[0].sources = vec![DiskId(4)];
+        four.groups[0].slots[0].arriving = true;
+        four.groups[2].slots[2].sources = vec![DiskId(1)];
+        four.groups[2].slots[2].arriving = true;
         let preview = preview_drain(&four, &BTreeSet::from([DiskId(1)]));
         assert_eq!(
             preview,

@@ -254,7 +254,8 @@ pub fn nodes_to_add(
     let lacks_nodes = overall_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
     let known = Vec::from_iter(disks.iter().filter(|disk| disk.counts || lacks_nodes));
     let added = added_peers(&known, peer_bytes)?;
-    let (mut few, mut enough) = (0, added.len());
+    let mut few = 0;
+    let mut enough = added.len();
     if !is_enough(&added) {
         return None;
     }
@@ -323,13 +324,11 @@ mod tests {
 
     /// Forecasts for a half-full cluster: three disks of 100 GiB that hold three copies of 50 GiB.
     fn half_full(samples: &[UsageSample]) -> Option<Forecast> {
-        let (disks, pools) = (
-            disks(3, 100 * GIB),
-            [PoolNeed {
-                scheme: "3x".parse().unwrap(),
-                bytes: 50 * GIB,
-            }],
-        );
+        let disks = disks(3, 100 * GIB);
+        let pools = [PoolNeed {
+            scheme: "3x".parse().unwrap(),
+            bytes: 50 * GIB,
+        }];
         let report = capacity(&disks, &pools);
         assert_eq!(report.ratio_ppm, 500_000);
         let now = samples.last().map_or(0, |s| s.at_ms);
@@ -424,13 +423,11 @@ mod tests {
 
     #[test]
     fn what_is_reached_is_said_and_peers_are_counted_by_zones() {
-        let (disks, pools) = (
-            disks(3, 100 * GIB),
-            [PoolNeed {
-                scheme: "3x".parse().unwrap(),
-                bytes: 90 * GIB,
-            }],
-        );
+        let disks = disks(3, 100 * GIB);
+        let pools = [PoolNeed {
+            scheme: "3x".parse().unwrap(),
+            bytes: 90 * GIB,
+        }];
         let report = capacity(&disks, &pools);
         let samples: Vec<UsageSample> = (0..20)
             .map(|i| UsageSample {

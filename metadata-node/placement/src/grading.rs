@@ -31,8 +31,10 @@ pub struct GroupFacts {
 /// Returns the redundancy grade of a chunk with the given pieces.
 pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
     let count = |state| pieces.iter().filter(|p| p.state == state).count();
-    let (live, suspect) = (count(PieceState::Live), count(PieceState::Suspect));
-    let (needed, width) = (scheme.needed(), scheme.width());
+    let live = count(PieceState::Live);
+    let suspect = count(PieceState::Suspect);
+    let needed = scheme.needed();
+    let width = scheme.width();
     if live < needed {
         return if live + suspect >= needed {
             Grade::Unavailable

@@ -119,7 +119,8 @@ pub(crate) fn arrive(
         return;
     };
     slot.disk = planned.to;
-    (slot.arriving, slot.piece) = (false, PieceState::Live);
+    slot.arriving = false;
+    slot.piece = PieceState::Live;
     slot.sources.clear();
     for (disk, gives) in [(planned.from, true), (planned.to, false)] {
         if let Some(fact) = disks.get_mut(&disk) {
@@ -148,11 +149,13 @@ fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
             let moves = from.disk != to.disk;
             let bytes = if moves { old.slot_bytes } else { 0 };
             let leaves = preview.disks.entry(from.disk).or_default();
-            (leaves.slots, leaves.bytes_out) = (leaves.slots + 1, leaves.bytes_out + bytes);
+            leaves.slots = leaves.slots + 1;
+            leaves.bytes_out = leaves.bytes_out + bytes;
             let comes = preview.disks.entry(to.disk).or_default();
-            (comes.draft_slots, comes.bytes_in) = (comes.draft_slots + 1, comes.bytes_in + bytes);
-            (preview.slots, preview.bytes) =
-                (preview.slots + u64::from(moves), preview.bytes + bytes);
+            comes.draft_slots = comes.draft_slots + 1;
+            comes.bytes_in = comes.bytes_in + bytes;
+            preview.slots = preview.slots + u64::from(moves);
+            preview.bytes = preview.bytes + bytes;
         }
     }
     for (disk, change) in preview.disks.iter_mut().filter(|(_, c)| c.draft_slots == 0) {

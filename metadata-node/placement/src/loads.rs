@@ -233,7 +233,8 @@ impl Loads {
     /// Returns whether moving one slot of the pool narrows the gap between the two disks, and at least one of
     /// them is outside the tolerance.
     pub(crate) fn evens_out(&self, pool: PoolId, from: &DiskFact, to: &DiskFact) -> bool {
-        let (above, below) = (self.excess(pool, from), self.excess(pool, to));
+        let above = self.excess(pool, from);
+        let below = self.excess(pool, to);
         let off = above > self.allowed(pool, from) || -below > self.allowed(pool, to);
         above - below > i128::from(self.weight.max(1)) && off
     }

@@ -54,7 +54,8 @@ pub fn propose_rows(
                 .map(|c| &c.node)
                 .collect::<BTreeSet<_>>()
                 .len();
-            let (zones, places) = (zones.len(), row.len());
+            let zones = zones.len();
+            let places = row.len();
             let per_zone = rule.per_zone;
             return Err(PlacementError::TooFewNodes {
                 width,

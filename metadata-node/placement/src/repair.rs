@@ -212,7 +212,8 @@ impl<'a> Planner<'a> {
     /// Chooses the destination for a slot: the least loaded disk relative to its weight, under the zone rule
     /// whenever possible.
     fn place(&self, want: &NeededMove<'a>) -> Placed {
-        let (group, reason) = (want.group, want.rank.3);
+        let group = want.group;
+        let reason = want.rank.3;
         let from = group.slots[want.slot].disk;
         let answers = self.disk(from).is_some_and(|f| f.state == DiskState::Up);
         if answers && !self.has_outbound_budget(from, group.slot_bytes) {
@@ -333,7 +334,8 @@ impl<'a> Planner<'a> {
             (from, answers.then(|| node(from)).flatten()),
             (to, node(to)),
         );
-        let (key, row_version) = (group.key, group.row_version);
+        let key = group.key;
+        let row_version = group.row_version;
         PlannedMove {
             group: key,
             slot: slot as u8,

@@ -37,8 +37,12 @@ impl BackupWatch {
 
     /// Records that the backup task has started with the given interval.
     pub(super) fn begin(&self, every_ms: u64) {
-        let (begun_ms, newest_ms, good_at) = (None, None, None);
-        let (write_failed, look_failed, damaged) = (None, None, None);
+        let begun_ms = None;
+        let newest_ms = None;
+        let good_at = None;
+        let write_failed = None;
+        let look_failed = None;
+        let damaged = None;
         *self.lock() = Some(KnownBackups {
             every_ms,
             begun_ms,
@@ -54,7 +58,10 @@ impl BackupWatch {
     pub(super) fn looked(&self, newest: Result<Option<u64>, String>) {
         if let Some(known) = &mut *self.lock() {
             match newest {
-                Ok(newest) => (known.newest_ms, known.look_failed) = (newest, None),
+                Ok(newest) => {
+                    known.newest_ms = newest;
+                    known.look_failed = None;
+                }
                 Err(why) => known.look_failed = Some(bounded(why)),
             }
         }
@@ -65,7 +72,8 @@ impl BackupWatch {
         if let Some(known) = &mut *self.lock() {
             match outcome {
                 Ok(at_ms) => {
-                    (known.newest_ms, known.write_failed) = (Some(at_ms), None);
+                    known.newest_ms = Some(at_ms);
+                    known.write_failed = None;
                     known.good_at = Some(Instant::now());
                 }
                 Err(why) => known.write_failed = Some(bounded(why)),

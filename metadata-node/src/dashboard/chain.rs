@@ -133,7 +133,8 @@ impl ChainWatch {
         let (found, epochs) = found.map_err(|_| {
             ChainError::Unreachable(format!("no response within {PROOF_LIMIT:?}"))
         })??;
-        let (header, checkpoint) = (&found.block.header, &found.checkpoint.checkpoint);
+        let header = &found.block.header;
+        let checkpoint = &found.checkpoint.checkpoint;
         Ok(BlockFacts {
             height,
             hash: header.hash().to_string(),

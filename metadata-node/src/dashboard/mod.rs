@@ -141,9 +141,11 @@ impl Dashboard {
     pub(crate) async fn serve(self: &Arc<Self>, shutdown: Shutdown) -> std::io::Result<()> {
         let DashboardConfig { listen, tls, .. } = &self.config;
         let listener = Bounded::bind(*listen, tls.as_ref(), (CONNECTIONS, LIFE)).await?;
-        let (watching, stop) = (self.clone(), shutdown.clone());
+        let watching = self.clone();
+        let stop = shutdown.clone();
         wmall_tasks::spawn(async move { stop.or(watching.watch.run()).await });
-        let (watching, stop) = (self.clone(), shutdown.clone());
+        let watching = self.clone();
+        let stop = shutdown.clone();
         wmall_tasks::spawn(async move {
             if let Some(chain) = &watching.chain {
                 stop.or(chain.run()).await;

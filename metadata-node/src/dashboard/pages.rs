@@ -202,7 +202,8 @@ impl Dashboard {
     /// Queries this member's local copy of the metadata. The set of unresponsive disks is taken from
     /// `status`, because only the leader tracks it.
     async fn read(&self, query: Query, status: &ClusterStatus) -> Result<QueryReply, Refusal> {
-        let (state, silent) = (self.state.clone(), silent(status));
+        let state = self.state.clone();
+        let silent = silent(status);
         let answered = wmall_tasks::blocking(move || state.query(&query, &silent)).await;
         match answered {
             Ok(Ok(reply)) => Ok(reply),
@@ -276,7 +277,8 @@ impl Dashboard {
 
 /// Returns a user's name, with the role unless the name is that of the role.
 fn shown(user: &Peer) -> String {
-    let (name, role) = (user.actor().name.to_string(), user.role.to_string());
+    let name = user.actor().name.to_string();
+    let role = user.role.to_string();
     if name == role {
         name
     } else {
@@ -324,14 +326,16 @@ async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Re
     } else {
         ""
     };
-    let (name, seconds) = (dashboard.cookie(), SESSION.as_secs());
+    let name = dashboard.cookie();
+    let seconds = SESSION.as_secs();
     let cookie =
         format!("{name}={cookie}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}");
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
 }
 
 async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
-    let (reader, seen) = (dashboard.reader(&visitor)?, dashboard.seen().await?);
+    let reader = dashboard.reader(&visitor)?;
+    let seen = dashboard.seen().await?;
     Ok(Html(
         dashboard.overview(&seen, &reader, |page| page.html()).await,
     ))
@@ -366,7 +370,8 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
 }
 
 async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visitor) -> Page {
-    let (reader, seen) = (shown(&dashboard.reader(&visitor)?), dashboard.seen().await?);
+    let reader = shown(&dashboard.reader(&visitor)?);
+    let seen = dashboard.seen().await?;
     node_page(dashboard.head(&seen, &reader), &name)
         .map(Html)
         .ok_or_else(|| missing("data node with this name"))
@@ -389,10 +394,8 @@ async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
 }
 
 async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: Visitor) -> Page {
-    let (reader, seen) = (
-        shown(&dashboard.operator(&visitor)?),
-        dashboard.seen().await?,
-    );
+    let reader = shown(&dashboard.operator(&visitor)?);
+    let seen = dashboard.seen().await?;
     let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
     let listed = dashboard
         .read(Query::Buckets { after, limit: PAGE }, &seen.survey.status)
@@ -418,10 +421,8 @@ async fn bucket(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let (reader, seen) = (
-        shown(&dashboard.operator(&visitor)?),
-        dashboard.seen().await?,
-    );
+    let reader = shown(&dashboard.operator(&visitor)?);
+    let seen = dashboard.seen().await?;
     let bucket = name
         .parse::<BucketName>()
         .map_err(|_| missing("bucket with this name"))?;
@@ -483,10 +484,8 @@ async fn file(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let (reader, seen) = (
-        shown(&dashboard.operator(&visitor)?),
-        dashboard.seen().await?,
-    );
+    let reader = shown(&dashboard.operator(&visitor)?);
+    let seen = dashboard.seen().await?;
     let id = id
         .parse::<FileId>()
         .map_err(|_| missing("file with this CID"))?;
@@ -524,7 +523,8 @@ async fn file(
 }
 
 async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visitor) -> Page {
-    let (reader, seen) = (shown(&dashboard.reader(&visitor)?), dashboard.seen().await?);
+    let reader = shown(&dashboard.reader(&visitor)?);
+    let seen = dashboard.seen().await?;
     let chain = dashboard
         .chain
         .as_ref()

@@ -120,7 +120,9 @@ mod tests {
 
     #[test]
     fn a_link_is_used_once_and_a_revocation_ends_the_session() {
-        let (sessions, eve, late) = (Sessions::default(), eve(u64::MAX), eve(1));
+        let sessions = Sessions::default();
+        let late = eve(1);
+        let eve = eve(u64::MAX);
         let key = sessions.invite(eve.clone()).unwrap();
         let cookie = sessions.enter(&key).unwrap();
         assert_eq!((sessions.enter(&key), sessions.enter("")), (None, None));

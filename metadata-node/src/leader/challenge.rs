@@ -152,7 +152,8 @@ impl Challenger {
     /// Runs challenge rounds until aborted.
     pub(crate) async fn run(self) {
         let _frame = Frame::enter("challenges");
-        let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(MAX_CONCURRENT)));
+        let this = Arc::new(self);
+        let room = Arc::new(Semaphore::new(MAX_CONCURRENT));
         let mut memory = Memory::default();
         loop {
             tokio::time::sleep(this.every).await;
@@ -169,7 +170,9 @@ impl Challenger {
             memory.0.retain(|(disk, life), _| is_known(disk, life));
             let mut running = JoinSet::new();
             for disk in this.disks_to_challenge(&topology) {
-                let (this, room, topology) = (this.clone(), room.clone(), topology.clone());
+                let this = this.clone();
+                let room = room.clone();
+                let topology = topology.clone();
                 running.spawn_boxed(async move {
                     let _place = room.acquire_owned().await;
                     let task = wmall_traces::task("challenge", Some(&disk.id), None);
@@ -204,7 +207,8 @@ impl Challenger {
                     disk = %disk.id, node = %disk.node, why,
                     "quarantining a disk"
                 );
-                let (id, incarnation) = (disk.id, disk.incarnation);
+                let id = disk.id;
+                let incarnation = disk.incarnation;
                 let command = Command::Quarantine {
                     disk: id,
                     incarnation,
@@ -237,7 +241,9 @@ impl Challenger {
     }
 
     async fn challenge(&self, topology: &Topology, disk: &DiskInfo) -> Outcome {
-        let (state, id, random) = (self.state.clone(), disk.id, wmall_runtime::random::bytes());
+        let state = self.state.clone();
+        let id = disk.id;
+        let random = wmall_runtime::random::bytes();
         let expected = match wmall_tasks::blocking(move || state.sample(id, random)).await {
             Ok(Ok(Some(expected))) => expected,
             Ok(Err(error)) => {
@@ -385,7 +391,8 @@ mod tests {
 
     #[test]
     fn three_of_the_last_sixteen_are_too_many() {
-        let (mut memory, disk) = (Memory::default(), (DiskId(1), Incarnation([1; 16])));
+        let mut memory = Memory::default();
+        let disk = (DiskId(1), Incarnation([1; 16]));
         let mut note = |outcome| memory.record(disk, outcome);
         assert_eq!(note(Outcome::Failed), None);
         assert_eq!(note(Outcome::Withheld), None);
@@ -404,7 +411,8 @@ mod tests {
 
     #[test]
     fn repeated_evasion_counts_as_failure_and_a_proof_never_quarantines() {
-        let (mut memory, disk) = (Memory::default(), (DiskId(1), Incarnation([1; 16])));
+        let mut memory = Memory::default();
+        let disk = (DiskId(1), Incarnation([1; 16]));
         let mut note = |outcome| memory.record(disk, outcome);
         for _ in 0..2 {
             (0..PATIENCE).for_each(|_| assert_eq!(note(Outcome::Evaded), None));

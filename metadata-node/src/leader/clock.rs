@@ -196,14 +196,16 @@ impl ClusterClock {
     /// On the leader, this is the time for a new entry. On other members, it is the last entry's time plus
     /// the time elapsed since, capped at the member's wall clock.
     pub(crate) fn now_ms(&self) -> u64 {
-        let (now, stored) = (Instant::now(), self.state.clock());
+        let now = Instant::now();
+        let stored = self.state.clock();
         let mut memory = self.lock();
         if memory.seen.is_none_or(|(ms, _)| ms != stored.now_ms) {
             memory.seen = Some((stored.now_ms, now));
         }
         let seen_at = memory.seen.map_or(now, |(_, at)| at);
         if !self.raft.get().is_some_and(is_leader) {
-            (memory.last, memory.leading_since) = (None, None);
+            memory.last = None;
+            memory.leading_since = None;
             let moved_ms = Heard {
                 now_ms: stored.now_ms,
                 at: seen_at,
@@ -291,7 +293,8 @@ impl ClusterClock {
 
     /// Returns the cluster time and each node's offset from the median.
     pub(crate) fn clocks(&self) -> Clocks {
-        let (now_ms, now) = (self.now_ms(), Instant::now());
+        let now_ms = self.now_ms();
+        let now = Instant::now();
         let readings = self.readings(&self.lock(), now).unwrap_or_default();
         let middle = median(readings.iter().map(|(_, ms)| *ms).collect());
         let Some(middle) = middle else {
@@ -309,7 +312,8 @@ impl ClusterClock {
         };
         let mut all: Vec<ClockStatus> = readings.into_iter().filter_map(of).collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
-        let (behind_ms, ahead_ms) = (middle.saturating_sub(now_ms), now_ms.saturating_sub(middle));
+        let behind_ms = middle.saturating_sub(now_ms);
+        let ahead_ms = now_ms.saturating_sub(middle);
         Clocks {
             now_ms,
             behind_ms,

@@ -101,10 +101,8 @@ impl Collector {
         if counters.feed_epoch == NO_EPOCH {
             // Use the later of the two clocks, so that a lagging one cannot reuse versions of an earlier
             // incarnation.
-            let (epoch, rows_from) = (
-                new_epoch(),
-                rows_from(now.max(wmall_runtime::clock::now_ms())),
-            );
+            let epoch = new_epoch();
+            let rows_from = rows_from(now.max(wmall_runtime::clock::now_ms()));
             self.proposer
                 .propose(None, Command::BeginEpoch { epoch, rows_from })
                 .await?;

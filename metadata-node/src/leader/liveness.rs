@@ -199,10 +199,8 @@ impl Liveness {
         let gapless = before
             .as_ref()
             .filter(|b| now.saturating_duration_since(b.at) < self.suspect_after);
-        let (since, comes_back) = (
-            gapless.map_or(now, |b| b.since),
-            before.is_some() && gapless.is_none(),
-        );
+        let since = gapless.map_or(now, |b| b.since);
+        let comes_back = before.is_some() && gapless.is_none();
         let mut returns = before.map(|b| b.returns).unwrap_or_default();
         if comes_back {
             returns.push_back(now);

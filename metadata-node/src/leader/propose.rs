@@ -91,7 +91,8 @@ impl Proposer {
     ) -> Self {
         let (queue, waiting) = mpsc::channel((COMMANDS.room + COMMANDS.reserve) as usize);
         wmall_tasks::spawn(run(raft, clock, waiting));
-        let (commands, bytes) = (Room::new(COMMANDS), Room::new(BYTES));
+        let commands = Room::new(COMMANDS);
+        let bytes = Room::new(BYTES);
         let own = Arc::new(Actor {
             role: Role::Metadata,
             name,
@@ -262,7 +263,8 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         if first.reply.is_closed() {
             continue;
         }
-        let (mut bytes, mut batch) = (first.bytes, vec![first]);
+        let mut bytes = first.bytes;
+        let mut batch = vec![first];
         while batch.len() < MAX_COMMANDS && bytes < MAX_BYTES {
             let Ok(next) = commands.try_recv() else { break };
             if next.reply.is_closed() {
@@ -386,7 +388,8 @@ mod tests {
         let store = wmall_kv::MemoryStore::default();
         let state = Arc::new(State::open(Box::new(store)).unwrap());
         for bytes in [1, MAX_COMMAND] {
-            let (commands, room) = (Room::new(COMMANDS), Room::new(BYTES));
+            let commands = Room::new(COMMANDS);
+            let room = Room::new(BYTES);
             let proposer = Proposer {
                 replication: Progress::default(),
                 queue: queue.clone(),

@@ -87,7 +87,8 @@ pub(crate) struct Reach {
 impl Reach {
     /// Runs probe rounds until aborted.
     pub(crate) async fn run(self) {
-        let (this, room) = (Arc::new(self), Arc::new(Semaphore::new(MAX_CONCURRENT)));
+        let this = Arc::new(self);
+        let room = Arc::new(Semaphore::new(MAX_CONCURRENT));
         loop {
             tokio::time::sleep(this.every).await;
             if !crate::raft::is_leader(&this.raft) {
@@ -105,7 +106,9 @@ impl Reach {
                 .values()
                 .filter(|node| this.is_up(&node.name))
             {
-                let (this, room, node) = (this.clone(), room.clone(), node.clone());
+                let this = this.clone();
+                let room = room.clone();
+                let node = node.clone();
                 running.spawn_boxed(async move {
                     let _place = room.acquire_owned().await;
                     this.call(&node).await;

@@ -155,7 +155,8 @@ impl Repairer {
             let rested = !moving && counters.moves != PendingMoveEvents::default();
             let news =
                 rested || counters.level != report.level || counters.halted != halted.is_some();
-            let (level, ratio_ppm) = (report.level, report.ratio_ppm);
+            let level = report.level;
+            let ratio_ppm = report.ratio_ppm;
             let conditions = news.then_some(Command::RecordConditions {
                 level,
                 ratio_ppm,
@@ -255,14 +256,13 @@ impl Repairer {
 
     /// Records a usage sample for the capacity forecast, if one is due.
     async fn record_usage(&self, proposer: &Proposer) -> Result<(), RpcError> {
-        let (now, last) = (
-            self.clock.now_ms(),
-            self.state.samples().last().map_or(0, |s| s.at_ms),
-        );
+        let now = self.clock.now_ms();
+        let last = self.state.samples().last().map_or(0, |s| s.at_ms);
         if now < last.saturating_add(self.sample_ms) {
             return Ok(());
         }
-        let (topology, counters) = (self.state.topology(), self.state.counters().1);
+        let topology = self.state.topology();
+        let counters = self.state.counters().1;
         let of_pool = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
             topology
                 .pools
@@ -298,7 +298,8 @@ impl Repairer {
     fn record_level(&self, report: &CapacityReport) {
         let before = self.known().level.replace(report.level);
         if before != Some(report.level) {
-            let (level, ratio_ppm) = (report.level.as_str(), report.ratio_ppm);
+            let level = report.level.as_str();
+            let ratio_ppm = report.ratio_ppm;
             tracing::warn!(
                 name: "the_completeness_ratio_is_at_another_level",
                 level, ratio_ppm,

@@ -210,7 +210,8 @@ mod tests {
 
     #[test]
     fn a_plan_takes_nodes_away_and_adds_empty_ones() {
-        let (map, now) = (map(), Instant::now());
+        let map = map();
+        let now = Instant::now();
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
         let space = Space::now(&map, &Counters::default(), &liveness, now);
         let node = space.disks[0].node.clone();
@@ -237,7 +238,9 @@ mod tests {
 
     #[test]
     fn a_disk_counts_by_its_slots_and_by_what_its_file_system_has() {
-        let (mut map, counters, now) = (map(), Counters::default(), Instant::now());
+        let mut map = map();
+        let counters = Counters::default();
+        let now = Instant::now();
         let liveness = Liveness::new(Duration::from_secs(3), Duration::from_secs(600));
         liveness.leads(true, now);
         let rooms = |map: &Topology| {

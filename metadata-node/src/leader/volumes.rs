@@ -36,7 +36,8 @@ fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
     }
     let low = voters.iter().filter_map(|(name, said)| {
         let room = said.filter(is_low)?.data?;
-        let (free, bound) = (mebibytes(room.free_bytes), mebibytes(room.bound_bytes));
+        let free = mebibytes(room.free_bytes);
+        let bound = mebibytes(room.bound_bytes);
         Some(format!(
             "the metadata volume of {name} has {free} free, below the required {bound}"
         ))
@@ -107,7 +108,8 @@ impl Volumes {
                 .filter_map(|id| Some(membership.get_node(&id)?.name.clone()))
                 .collect()
         };
-        let (now, own) = (Instant::now(), self.own());
+        let now = Instant::now();
+        let own = self.own();
         let mut heard = self.heard();
         heard.retain(|name, (_, at)| {
             names.contains(name) && now.saturating_duration_since(*at) < REPORT_TTL

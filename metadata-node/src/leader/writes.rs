@@ -24,7 +24,8 @@ pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Ve
             !Promised::count(topology, row, rule, taking).is_enough()
         };
         let refusing = table.rows.iter().filter(refuses).count() as u64;
-        let (pool, groups) = (table.pool.name.clone(), table.rows.len() as u64);
+        let pool = table.pool.name.clone();
+        let groups = table.rows.len() as u64;
         (refusing > 0).then_some(RefusingPool {
             pool,
             refusing,
@@ -84,7 +85,8 @@ mod tests {
             .iter()
             .map(|row| PgRow::new(row.iter().map(|d| DiskId(*d)).collect()))
             .collect();
-        let (id, name) = (PoolId(1), "p".parse().unwrap());
+        let id = PoolId(1);
+        let name = "p".parse().unwrap();
         let pool = Pool {
             id,
             name,

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn silence_counts_from_the_last_answer_and_from_the_election_at_most() {
-        let (answers, start) = (Answers::default(), Instant::now());
+        let answers = Answers::default();
+        let start = Instant::now();
         let s = Duration::from_secs;
         assert_eq!(
             answers.of("m", s(3), start),

@@ -121,7 +121,8 @@ impl Index {
                     .map_err(|_| "entry record without a valid log id")?;
                 let log_id = decode_log_id(head);
                 self.entries.split_off(&log_id.index);
-                let (place, length) = (Some(found.position), found.payload_length);
+                let place = Some(found.position);
+                let length = found.payload_length;
                 let located = Located {
                     log_id,
                     kind: found.kind,
@@ -233,7 +234,8 @@ impl LogStore {
                 .transpose();
             index.replay(&found, payload.map_err(|e| e.to_string())?)
         })?;
-        let (journal, index) = (Arc::new(journal), Arc::new(Mutex::new(index)));
+        let journal = Arc::new(journal);
+        let index = Arc::new(Mutex::new(index));
         Ok(Self {
             id,
             journal,
@@ -400,7 +402,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, StorageError<u64>> {
         let index = self.lock();
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         for located in index.entries.range(start..end).map(|(_, l)| l) {
             bytes += located.length as usize;
             if !entries.is_empty() && bytes > MESSAGE_BYTES {
@@ -479,7 +482,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let (mut records, mut indices) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut indices = Vec::new();
         {
             let mut index = self.lock();
             for entry in entries {
@@ -514,7 +518,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 });
             }
         }
-        let (shared, stop) = (self.index.clone(), self.stop);
+        let shared = self.index.clone();
+        let stop = self.stop;
         self.journal.append(records, move |outcome| match outcome {
             Ok(positions) => {
                 let mut index = shared.lock().unwrap_or_else(PoisonError::into_inner);

@@ -80,7 +80,8 @@ fn apply_in_batches(
 
 impl RaftSnapshotBuilder<TypeConfig> for Machine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError<u64>> {
-        let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
+        let state = self.state.clone();
+        let snapshots = self.snapshots.clone();
         let saved = wmall_tasks::blocking(move || snapshots.save(&state)).await;
         let saved = saved.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         let (meta, file) = saved.map_err(|e| failed(ErrorVerb::Write, &e))?;
@@ -161,7 +162,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
             .await
             .map_err(|e| failed(ErrorVerb::Write, &e))?;
         let mut received = snapshot.into_std().await;
-        let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
+        let state = self.state.clone();
+        let snapshots = self.snapshots.clone();
         let folder = snapshots.clone();
         let installed = wmall_tasks::blocking(move || {
             let path = snapshots.accept(&mut received)?;

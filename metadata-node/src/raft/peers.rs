@@ -337,8 +337,10 @@ impl Peers {
 
     /// Wraps a Raft response with this member's incarnation, clock, free space and status report.
     pub(super) fn answer(&self, message: RaftResponse) -> Response {
-        let (incarnation, report) = (self.born.incarnation, self.report());
-        let (now_ms, volumes) = (wmall_runtime::clock::now_ms(), self.volumes.own());
+        let incarnation = self.born.incarnation;
+        let report = self.report();
+        let now_ms = wmall_runtime::clock::now_ms();
+        let volumes = self.volumes.own();
         Response::Raft(RaftAnswer {
             incarnation,
             now_ms,
@@ -439,7 +441,8 @@ fn check_own_state(
     known: &KnownCluster,
     by: &str,
 ) -> Result<(), NotAMember> {
-    let (id, by) = (born.id, by.to_string());
+    let id = born.id;
+    let by = by.to_string();
     match known.members.iter().find(|(member, _)| *member == id) {
         Some((_, life)) if *life != born.incarnation && known.led => {
             Err(NotAMember::Replaced { id, by })

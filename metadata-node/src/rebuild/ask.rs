@@ -94,7 +94,9 @@ pub(super) async fn list(
     target: &Target,
     found: &Inventory,
 ) -> Result<u64, RpcError> {
-    let (mut count, mut disk, mut after) = (0, 0, None);
+    let mut count = 0;
+    let mut disk = 0;
+    let mut after = None;
     loop {
         let PiecePage {
             incarnation,

@@ -30,7 +30,8 @@ fn config_in(folder: &Path) -> Config {
             address: address(id),
         })
         .collect();
-    let (data, identity) = (folder.join("data"), folder.join("identity"));
+    let data = folder.join("data");
+    let identity = folder.join("identity");
     let raw = RawConfig::new(name(1), ([127, 0, 0, 1], 1).into(), members);
     RawConfig {
         data_dir: data,

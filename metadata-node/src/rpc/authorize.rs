@@ -258,7 +258,8 @@ mod tests {
 
     #[test]
     fn each_act_takes_a_scope_of_its_own_bucket() {
-        let (bucket, name) = ("b".parse::<BucketName>().unwrap(), "n".parse().unwrap());
+        let bucket = "b".parse::<BucketName>().unwrap();
+        let name = "n".parse().unwrap();
         let request = RequestId([0; 16]);
         let list = read(Query::Objects {
             bucket: bucket.clone(),

@@ -195,7 +195,8 @@ impl Service {
         (pool, scheme): (PoolId, Scheme),
         chunk: &mut ChunkCommit,
     ) -> Result<(), RpcError> {
-        let (mut good, mut last) = (Vec::with_capacity(chunk.receipts.len()), None);
+        let mut good = Vec::with_capacity(chunk.receipts.len());
+        let mut last = None;
         for proof in &chunk.receipts {
             let signed = chunk.receipt(proof, upload, (pool, scheme));
             let unknown = || {

@@ -93,7 +93,8 @@ impl Handler for Service {
             mut replier,
             ..
         } = call;
-        let (kind, started) = (request.kind(), Instant::now());
+        let kind = request.kind();
+        let started = Instant::now();
         if let Request::Metadata(MetadataRequest::Snapshot { local }) = request {
             let ok = self.send_snapshot(peer.actor(), local, replier).await;
             self.calls.record(kind.as_str(), ok, started);
@@ -170,10 +171,8 @@ impl Service {
     ) -> Result<Response, RpcError> {
         // The key must be read before any scope.
         let may_grant = wants_grants || matches!(request.kind(), CallKind::Read | CallKind::ActFor);
-        let (key, principal) = (
-            if may_grant { self.grant_key()? } else { None },
-            peer.actor(),
-        );
+        let key = if may_grant { self.grant_key()? } else { None };
+        let principal = peer.actor();
         let issue = key.as_ref().map(|key| (key, &principal));
         let (caller, request) = match request {
             MetadataRequest::ActFor { key, request } => self.unwrap(peer, key, &request).await?,

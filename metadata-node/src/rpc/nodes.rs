@@ -135,10 +135,8 @@ impl Service {
             return Ok(runs);
         };
         let now = Instant::now();
-        let (same_address, is_ip) = (
-            known.address == *address,
-            matches!(address.host(), Host::Ip(_)),
-        );
+        let same_address = known.address == *address;
+        let is_ip = matches!(address.host(), Host::Ip(_));
         let unsure = || {
             let reason = format!(
                 "cannot tell yet whether {node} is still running at {}",
@@ -272,17 +270,16 @@ impl Service {
         let work = self.state.work_of(&disks);
         // A map version from another incarnation of the metadata cannot serve as the base of a delta.
         let same_life = heartbeat.topology_epoch == feed_epoch;
-        let (known, heartbeat_feed) = (heartbeat.topology, heartbeat.feed);
+        let known = heartbeat.topology;
+        let heartbeat_feed = heartbeat.feed;
         self.liveness.hear(heartbeat, Instant::now());
         let changes = if same_life {
             self.state.map_changes(known)
         } else {
             None
         };
-        let (topology, level) = (
-            self.topology(if changes.is_some() { u64::MAX } else { known }),
-            self.repairer.level(),
-        );
+        let topology = self.topology(if changes.is_some() { u64::MAX } else { known });
+        let level = self.repairer.level();
         // A full map may fill the message, so defer the commit feed to the next heartbeat, which follows
         // immediately.
         let feed = if topology.topology.is_some() {

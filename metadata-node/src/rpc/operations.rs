@@ -138,7 +138,8 @@ impl Service {
         old: &NodeOrDisk,
         new: &NodeOrDisk,
     ) -> Result<Operate, RpcError> {
-        let (from, to) = (disk_at(topology, old)?, disk_at(topology, new)?);
+        let from = disk_at(topology, old)?;
+        let to = disk_at(topology, new)?;
         let refused = |reason: String| Err(RpcError::new(ErrorCode::Unsafe, reason));
         if from == to {
             return Err(RpcError::new(
@@ -146,7 +147,8 @@ impl Service {
                 "a disk cannot replace itself",
             ));
         }
-        let (before, after) = (&topology.disks[&from], &topology.disks[&to]);
+        let before = &topology.disks[&from];
+        let after = &topology.disks[&to];
         if after.max_bytes < before.max_bytes {
             return refused(format!(
                 "{new} ({} bytes) is smaller than {old} ({} bytes) and might not hold all of its data",
@@ -164,7 +166,8 @@ impl Service {
                 "{new} cannot accept data: it is draining, quarantined or unresponsive"
             ));
         }
-        let (of_old, of_new) = (topology.node_of(from), topology.node_of(to));
+        let of_old = topology.node_of(from);
+        let of_new = topology.node_of(to);
         if of_old.map(|n| &n.zone) != of_new.map(|n| &n.zone) {
             tracing::info!(name: "the_successor_is_in_another_zone_rows_that_it_can_t_take_go_elsewhere", %old, %new, "the replacement disk is in another zone; slots that it cannot take will move to other \
                  disks");
@@ -262,7 +265,8 @@ impl Service {
         topology: &Arc<Topology>,
         disks: &[DiskId],
     ) -> Result<DrainPreview, RpcError> {
-        let (repairer, map) = (self.repairer.clone(), topology.clone());
+        let repairer = self.repairer.clone();
+        let map = topology.clone();
         let drained: BTreeSet<DiskId> = disks.iter().copied().collect();
         let previewing = move || preview_drain(&repairer.snapshot(&map, Instant::now()), &drained);
         wmall_tasks::blocking(previewing)
@@ -315,14 +319,16 @@ impl Service {
 
     pub(crate) async fn layout_view(&self) -> Result<LayoutView, RpcError> {
         self.reads.wait().await?;
-        let (topology, draft) = (self.state.topology(), self.state.draft());
+        let topology = self.state.topology();
+        let draft = self.state.draft();
         let weights: BTreeMap<DiskId, u32> = draft.weights.iter().copied().collect();
         let zoned: BTreeMap<NodeName, ZoneName> = draft.zones.iter().cloned().collect();
         let drafted = Drafted {
             weights: weights.clone(),
             zones: zoned.clone(),
         };
-        let (repairer, map) = (self.repairer.clone(), topology.clone());
+        let repairer = self.repairer.clone();
+        let map = topology.clone();
         let previewing = move || {
             let snapshot = repairer.snapshot(&map, Instant::now());
             let mut preview = preview_layout(&snapshot, &drafted);

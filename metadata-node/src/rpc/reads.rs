@@ -34,11 +34,10 @@ impl Service {
     }
 
     fn holdings(&self) -> Holdings {
-        let (topology, held) = (self.state.topology(), self.state.held_bytes());
-        let (silent, (tally, challenges)) = (
-            self.liveness.silent(&topology, Instant::now()),
-            self.liveness.challenges(),
-        );
+        let topology = self.state.topology();
+        let held = self.state.held_bytes();
+        let silent = self.liveness.silent(&topology, Instant::now());
+        let (tally, challenges) = self.liveness.challenges();
         let disks = topology.disks.values().map(|disk| DiskHolding {
             node: disk.node.clone(),
             key: disk.public_key,
@@ -108,7 +107,8 @@ impl Service {
         // These queries scan placement groups or objects, so keep them off the async worker threads.
         let answered = match query {
             Query::Grades(_) | Query::Groups { .. } | Query::MovePlan(..) | Query::RulePlan(..) => {
-                let (state, query) = (self.state.clone(), query.clone());
+                let state = self.state.clone();
+                let query = query.clone();
                 let walking = move || state.query(&query, &silent);
                 wmall_tasks::blocking(walking)
                     .await

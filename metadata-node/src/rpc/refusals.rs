@@ -39,7 +39,8 @@ mod tests {
 
     #[test]
     fn denials_are_audited_once_per_principal_and_ten_per_minute() {
-        let (refusals, begun) = (Refusals::default(), Instant::now());
+        let refusals = Refusals::default();
+        let begun = Instant::now();
         let admit = |name: String, second| {
             let by = Actor {
                 role: Role::Client,

@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn cached_signature_does_not_validate_other_receipts() {
-        let (key, other) = (SigningKey::from([7; 32]), SigningKey::from([8; 32]));
+        let key = SigningKey::from([7; 32]);
+        let other = SigningKey::from([8; 32]);
         let public: PublicKey = VerificationKey::from(&key).into();
         let cache = SignatureCache::default();
         let batch = sign_together(&[receipt(1), receipt(2)], &CLUSTER, &key);

@@ -130,7 +130,8 @@ impl Expected {
 
 #[tokio::test]
 async fn a_crash_at_each_step_of_an_install_restarts() {
-    let (leader, member) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let leader = tempfile::tempdir().unwrap();
+    let member = tempfile::tempdir().unwrap();
     // Create the leader's snapshot.
     let (log, snapshots) = open_parts(leader.path());
     let state = open(leader.path(), &log, &snapshots).unwrap();
@@ -207,7 +208,8 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
 /// state database.
 #[tokio::test]
 async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
-    let (leader, member) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let leader = tempfile::tempdir().unwrap();
+    let member = tempfile::tempdir().unwrap();
     let (log, snapshots) = open_parts(leader.path());
     let state = open(leader.path(), &log, &snapshots).unwrap();
     apply(&state, INSTALLED);

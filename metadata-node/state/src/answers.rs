@@ -170,7 +170,8 @@ impl Answers {
 
     #[cfg(test)]
     pub(crate) fn set_bounds(&mut self, max_bytes: usize, spared_ms: u64) {
-        (self.max_bytes, self.spared_ms) = (max_bytes, spared_ms);
+        self.max_bytes = max_bytes;
+        self.spared_ms = spared_ms;
     }
 
     #[cfg(test)]

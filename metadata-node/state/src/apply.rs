@@ -98,7 +98,8 @@ impl<'a> Context<'a> {
         self.wall_ms = None;
         self.forget_answers(kept_from(clock.now_ms));
         self.evict_over_budget();
-        let (mut answers, mut kept) = (Vec::with_capacity(batch.items.len()), AnswerPage::new());
+        let mut answers = Vec::with_capacity(batch.items.len());
+        let mut kept = AnswerPage::new();
         for (step, item) in batch.items.into_iter().enumerate() {
             self.step = step as u64;
             if let Some(request) = &item.request {

@@ -179,7 +179,8 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
             )
         }
         Command::CreateBucket { name, pool, rules } => {
-            let (retention, undelete) = (Some(rules.retention_ms), Some(rules.undelete_ms));
+            let retention = Some(rules.retention_ms);
+            let undelete = Some(rules.undelete_ms);
             let quotas = (Some(rules.max_objects), Some(rules.max_bytes));
             format!(
                 "bucket create {name} --pool {pool}{}",

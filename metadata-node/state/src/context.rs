@@ -52,7 +52,8 @@ pub(crate) struct Context<'a> {
 
 impl<'a> Context<'a> {
     pub(crate) fn new(store: &'a dyn Store, derived: &'a mut Derived, index: u64) -> Self {
-        let (txn, feed) = (Txn::new(store), Vec::new());
+        let txn = Txn::new(store);
+        let feed = Vec::new();
         Self {
             txn,
             derived,

@@ -186,8 +186,10 @@ impl Context<'_> {
         }
         self.flush_bad_piece_events();
         let counters = &mut self.derived.counters;
-        let (level_before, halted_before) = (counters.level, counters.halted);
-        (counters.level, counters.halted) = (level, halted.is_some());
+        let level_before = counters.level;
+        let halted_before = counters.halted;
+        counters.level = level;
+        counters.halted = halted.is_some();
         if level_before != level {
             self.emit(EventKind::Capacity { level, ratio_ppm });
         }

@@ -111,7 +111,8 @@ impl FeedRing {
             };
         }
         let start = self.entries.partition_point(|(i, _)| *i <= position);
-        let (mut items, mut reached) = (Vec::new(), self.last.max(position));
+        let mut items = Vec::new();
+        let mut reached = self.last.max(position);
         let mut more = false;
         for (index, item) in self.entries.range(start..) {
             let index = *index;
@@ -156,7 +157,8 @@ mod tests {
             ring.push(11 + i, (0..100).map(|k| chunk(i as u32 * 100 + k)));
         }
         assert_eq!(ring.page(9, |_| true), FeedPage::Behind { position: 210 });
-        let (mut position, mut all) = (10, Vec::new());
+        let mut position = 10;
+        let mut all = Vec::new();
         loop {
             match ring.page(position, |_| true) {
                 FeedPage::Items {

@@ -74,7 +74,8 @@ impl State {
     /// Opens the state machine on `store` and loads the in-memory state from it.
     pub fn open(store: Box<dyn Store>) -> Result<Self, StoreError> {
         let derived = Derived::load(&*store)?;
-        let (damaged, changing) = (OnceLock::new(), Mutex::new(()));
+        let damaged = OnceLock::new();
+        let changing = Mutex::new(());
         let clock = Mutex::new(derived.counters.clock);
 
         Ok(Self {

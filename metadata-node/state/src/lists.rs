@@ -121,7 +121,8 @@ impl State {
     /// least one if any is queued.
     pub fn waiting_lists(&self, chunks: u64) -> Result<Vec<u64>, StoreError> {
         let _one_index = self.read();
-        let (mut lists, mut left) = (Vec::new(), chunks);
+        let mut lists = Vec::new();
+        let mut left = chunks;
         for (key, value) in self.store.scan(keys::RELEASES, None, PAGE)? {
             let Some(list) = keys::parse_release(&key) else {
                 continue;

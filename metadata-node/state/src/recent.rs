@@ -62,7 +62,8 @@ impl RecentDeltas {
         let first = self
             .changes
             .partition_point(|&(version, _)| version <= known);
-        let (mut groups, mut rest) = (BTreeSet::new(), false);
+        let mut groups = BTreeSet::new();
+        let mut rest = false;
         for (_, part) in self.changes.range(first..) {
             match part {
                 ChangedPart::Row(group) => drop(groups.insert(*group)),
@@ -112,7 +113,9 @@ mod tests {
 
     #[test]
     fn recent_versions_get_a_delta_and_unknown_ones_do_not() {
-        let (mut recent, mut map, key) = (RecentDeltas::new(10), map(16), |n| (PoolId(1), PgId(n)));
+        let mut recent = RecentDeltas::new(10);
+        let mut map = map(16);
+        let key = |n| (PoolId(1), PgId(n));
         map.version = 10;
         let mut versions = vec![map.clone()];
         for (n, part) in [
@@ -162,7 +165,8 @@ mod tests {
 
     #[test]
     fn no_delta_if_most_rows_changed_or_the_log_overflowed() {
-        let (mut recent, mut map) = (RecentDeltas::new(0), map(4));
+        let mut recent = RecentDeltas::new(0);
+        let mut map = map(4);
         for n in 0..3 {
             map.version += 1;
             recent.push(map.version, ChangedPart::Row((PoolId(1), PgId(n))));

@@ -41,7 +41,8 @@ impl Context<'_> {
         }
         let bound: Option<Vec<PieceDigest>> = self.txn.get(&keys::digests(pool, chunk))?;
         let differs = |slot: &&u8| {
-            let (slot, known) = (usize::from(**slot), bound.as_deref().unwrap_or_default());
+            let slot = usize::from(**slot);
+            let known = bound.as_deref().unwrap_or_default();
             let known = known.get(slot).filter(|d| **d != UNKNOWN_DIGEST);
             digests[slot] == UNKNOWN_DIGEST || known.is_some_and(|known| *known != digests[slot])
         };

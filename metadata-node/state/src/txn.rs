@@ -58,7 +58,8 @@ impl<'a> Txn<'a> {
 
     /// Returns the greatest key with `prefix`, taking the overlay into account.
     pub(crate) fn last_under(&self, prefix: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let (mut last, mut after) = (None, None);
+        let mut last = None;
+        let mut after = None;
         loop {
             let page = self.store.scan(prefix, after.as_deref(), PAGE)?;
             let Some((end, _)) = page.last() else { break };
@@ -99,7 +100,8 @@ impl<'a> Txn<'a> {
         start: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Vec<u8>>, StoreError> {
-        let (mut found, mut after) = (std::collections::BTreeSet::new(), start.map(<[u8]>::to_vec));
+        let mut found = std::collections::BTreeSet::new();
+        let mut after = start.map(<[u8]>::to_vec);
         let changed = |key: &Vec<u8>| self.pending.get(key).or_else(|| self.kept.get(key));
         while found.len() < limit {
             let page = self

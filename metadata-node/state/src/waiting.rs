@@ -205,7 +205,8 @@ mod tests {
 
     #[test]
     fn uploads_are_counted_and_one_that_ends_makes_room() {
-        let (mut waiting, who) = (WaitingParts::default(), actor(Role::Client, "many"));
+        let mut waiting = WaitingParts::default();
+        let who = actor(Role::Client, "many");
         let mut parts = Vec::new();
         for n in 0..MAX_UPLOADS as u64 {
             let part = waiting.admit(&who, upload(n), 10).unwrap();

@@ -86,7 +86,9 @@ pub fn show_bytes(bytes: u64) -> String {
 ///
 /// Units may have any letter case, except that `m` is minutes and `M` is months. `M` prints a warning.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let (mut normal, mut number, mut months) = (String::new(), "", None);
+    let mut normal = String::new();
+    let mut number = "";
+    let mut months = None;
     let mut rest = text.trim();
     while let Some(first) = rest.chars().next() {
         let end = rest
@@ -99,7 +101,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         } else {
             normal += &word.to_lowercase();
         }
-        (number, rest) = (word, after);
+        number = word;
+        rest = after;
     }
     let parsed = humantime::parse_duration(&normal).map_err(|_| {
         format!("{text:?} is not a duration; write it with a unit, like 500ms, 10min or 14days")

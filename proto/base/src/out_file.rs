@@ -310,10 +310,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let target = folder.path().join("name");
         fs::write(folder.path().join("name.part"), "the user's own").unwrap();
-        let (mut one, mut other) = (
-            OutFile::create(&target).unwrap(),
-            OutFile::create(&target).unwrap(),
-        );
+        let mut one = OutFile::create(&target).unwrap();
+        let mut other = OutFile::create(&target).unwrap();
         write(&mut one, b"one, and longer");
         write(&mut other, b"other");
         assert!(!target.exists(), "nothing is there before it is whole");
@@ -353,7 +351,8 @@ mod tests {
     #[test]
     fn permissions_and_symlinks_are_preserved() {
         let folder = tempfile::tempdir().unwrap();
-        let (target, link) = (folder.path().join("name"), folder.path().join("link"));
+        let target = folder.path().join("name");
+        let link = folder.path().join("link");
         fs::write(&target, "before").unwrap();
         fs::set_permissions(&target, Permissions::from_mode(0o640)).unwrap();
         std::os::unix::fs::symlink("name", &link).unwrap();

@@ -113,7 +113,8 @@ impl Delays {
     /// Returns the second-highest latency of the last minute, or the age of the write in progress if that is
     /// higher.
     pub(crate) fn slow(&self, now: Instant) -> Duration {
-        let (second, under_way) = (self.second(now), self.write_in_progress_for(now));
+        let second = self.second(now);
+        let under_way = self.write_in_progress_for(now);
         self.lock()
             .second_longest((second + 1).saturating_sub(MINUTE)..second + 1)
             .max(under_way)

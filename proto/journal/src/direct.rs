@@ -126,7 +126,8 @@ impl PartsCursor<'_> {
                 return;
             }
             count -= left;
-            (self.parts, self.at) = (&self.parts[1..], 0);
+            self.parts = &self.parts[1..];
+            self.at = 0;
         }
     }
 

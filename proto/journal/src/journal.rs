@@ -78,10 +78,8 @@ impl Journal {
             max_bytes: options.max_bytes,
             reserve_bytes: options.reserve_bytes,
         };
-        let (writes, reads) = (
-            Arc::new(Delays::new(Instant::now())),
-            Delays::new(Instant::now()),
-        );
+        let writes = Arc::new(Delays::new(Instant::now()));
+        let reads = Delays::new(Instant::now());
         let writer = Writer::new(
             segments.clone(),
             queue.clone(),

@@ -225,7 +225,8 @@ impl DiskFile for RealFile {
     }
 
     fn read_cached(&self, buffer: &mut [u8], offset: u64) -> bool {
-        let (length, parts) = (buffer.len(), &mut [IoSliceMut::new(buffer)]);
+        let length = buffer.len();
+        let parts = &mut [IoSliceMut::new(buffer)];
         rustix::io::preadv2(&self.file, parts, offset, ReadWriteFlags::NOWAIT) == Ok(length)
     }
 
@@ -267,7 +268,8 @@ fn cut(parts: &[Bytes], mut skip: usize, mut count: usize) -> Vec<Bytes> {
     for part in parts {
         let from = skip.min(part.len());
         let to = (from + count).min(part.len());
-        (skip, count) = (skip - from, count - (to - from));
+        skip = skip - from;
+        count = count - (to - from);
         if to > from {
             taken.push(part.slice(from..to));
         }

@@ -172,7 +172,8 @@ impl Scanner {
     fn payload_is_valid(&mut self, header: &RecordHeader) -> io::Result<bool> {
         let start = header.position.offset + header.payload_start();
         let mut left = header.payload_length;
-        let (mut at, mut crc) = (start, 0);
+        let mut at = start;
+        let mut crc = 0;
         while left > 0 {
             let n = left.min(READ_AHEAD);
             let Some(bytes) = self.bytes(at, n)? else {
@@ -241,10 +242,8 @@ impl Scanner {
     }
 
     fn read_in_blocks(&mut self, why: &io::Error) -> io::Result<()> {
-        let (start, end) = (
-            self.window_start,
-            self.window_start + self.window.len() as u64,
-        );
+        let start = self.window_start;
+        let end = self.window_start + self.window.len() as u64;
         let mut at = start;
         while at < end {
             let next = (at / IO_BLOCK * IO_BLOCK + IO_BLOCK).min(end);

@@ -169,7 +169,8 @@ impl SimDisk {
         if how != Crash::Drop && rng.roll(2) == 0 {
             entries = world.entries.clone();
         }
-        let (durable_entries, unreadable) = (entries.clone(), world.unreadable.clone());
+        let durable_entries = entries.clone();
+        let unreadable = world.unreadable.clone();
         let world = World {
             files,
             entries,
@@ -190,7 +191,8 @@ impl SimDisk {
             pending: f.pending.clone(),
         };
         let files = world.files.iter().map(copy).collect();
-        let (entries, durable_entries) = (world.entries.clone(), world.durable_entries.clone());
+        let entries = world.entries.clone();
+        let durable_entries = world.durable_entries.clone();
         let unreadable = world.unreadable.clone();
         let world = World {
             files,

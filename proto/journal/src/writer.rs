@@ -130,7 +130,8 @@ impl Queue {
                 return Some(Vec::new());
             }
         }
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while let Some(next) = state.appends.front() {
             let size = next.bytes();
             if !batch.is_empty() && (bytes + size > BATCH_BYTES || batch.len() >= BATCH_APPENDS) {
@@ -267,7 +268,8 @@ impl Writer {
             return Ok(());
         };
         let start = tail.offset;
-        let (mut runs, mut offset) = (Runs::at(start), start);
+        let mut runs = Runs::at(start);
+        let mut offset = start;
         let mut taken = Vec::new();
         while let Some(next) = appends.front() {
             let is_in_turn = next.maintenance || !in_reserve;

@@ -47,7 +47,8 @@ pub fn page<K: AsRef<[u8]>, V: AsRef<[u8]>, E>(
     prefix: &[u8],
     bytes: usize,
 ) -> Result<Vec<Pair>, E> {
-    let (mut out, mut taken) = (Vec::new(), 0);
+    let mut out = Vec::new();
+    let mut taken = 0;
     for pair in pairs {
         let (key, value) = pair?;
         if !key.as_ref().starts_with(prefix) {

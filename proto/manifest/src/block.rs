@@ -110,8 +110,8 @@ impl Block {
                     return None;
                 }
                 let rest = parts_and_rest.split_off(parts);
-                let (size, chunk_size) =
-                    (u64::from_le_bytes(*size), u32::from_le_bytes(*chunk_size));
+                let size = u64::from_le_bytes(*size);
+                let chunk_size = u32::from_le_bytes(*chunk_size);
                 (rest.len() <= MAX_CHUNKS_PER_COMMIT).then_some(Self::Root {
                     size,
                     chunk_size,

@@ -126,12 +126,10 @@ mod tests {
                 .map(|n| (0..1001).map(|i| (i * 31 + n * 7) as u8).collect())
                 .collect();
             let slices: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
-            let (usual, portable) = (
-                gf256(data, parity).unwrap(),
-                code::<Portable>(data, parity).unwrap(),
-            );
-            let (mut expected, mut found) =
-                (vec![vec![0; 1001]; parity], vec![vec![9; 1001]; parity]);
+            let usual = gf256(data, parity).unwrap();
+            let portable = code::<Portable>(data, parity).unwrap();
+            let mut expected = vec![vec![0; 1001]; parity];
+            let mut found = vec![vec![9; 1001]; parity];
             usual.encode(&slices, &mut expected).unwrap();
             portable.encode(&slices, &mut found).unwrap();
             assert_eq!(found, expected);

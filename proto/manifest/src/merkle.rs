@@ -61,7 +61,8 @@ mod tests {
             1 => leaf(&chunks[0]),
             n => {
                 let k = n.next_power_of_two() / 2;
-                let (l, r) = (reference(&chunks[..k]), reference(&chunks[k..]));
+                let l = reference(&chunks[..k]);
+                let r = reference(&chunks[k..]);
                 NodeHasher::concat_and_hash(&l, Some(&r))
             }
         }

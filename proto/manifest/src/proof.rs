@@ -120,7 +120,8 @@ impl InclusionProof {
             return Err(ProofError::Version(self.version));
         }
         check_chunk_size(self.chunk_size).map_err(|_| ProofError::ChunkSize(self.chunk_size))?;
-        let (index, count) = (self.index, self.count());
+        let index = self.index;
+        let count = self.count();
         if index >= count {
             return Err(ProofError::Index { index, count });
         }
@@ -173,10 +174,8 @@ impl InclusionProof {
     }
 
     fn root(&self) -> Option<[u8; 32]> {
-        let (index, count) = (
-            usize::try_from(self.index).ok()?,
-            usize::try_from(self.count()).ok()?,
-        );
+        let index = usize::try_from(self.index).ok()?;
+        let count = usize::try_from(self.count()).ok()?;
         MerkleProof::<NodeHasher>::new(self.path.clone())
             .root(&[index], &[leaf(&self.chunk)], count)
             .ok()

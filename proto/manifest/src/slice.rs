@@ -21,7 +21,9 @@ pub fn prove_slice(piece: &[u8], leaf: u32) -> Option<SliceProof> {
     if at >= piece.len().max(1) {
         return None;
     }
-    let (mut rest, mut offset, mut siblings) = (piece, 0, Vec::new());
+    let mut rest = piece;
+    let mut offset = 0;
+    let mut siblings = Vec::new();
     while rest.len() > LEAF {
         let (left, right) = rest.split_at(left_subtree_len(rest.len() as u64) as usize);
         let middle = offset + left.len();
@@ -30,7 +32,8 @@ pub fn prove_slice(piece: &[u8], leaf: u32) -> Option<SliceProof> {
             rest = left;
         } else {
             siblings.push(chaining_value(left, offset));
-            (rest, offset) = (right, middle);
+            rest = right;
+            offset = middle;
         }
     }
     Some(SliceProof {
@@ -45,7 +48,8 @@ pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProo
     let Some(at) = (leaf as usize).checked_mul(LEAF) else {
         return false;
     };
-    let (mut length, mut offset) = (length as usize, 0);
+    let mut length = length as usize;
+    let mut offset = 0;
     if at >= length.max(1) {
         return false;
     }
@@ -58,7 +62,8 @@ pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProo
         if goes_left {
             length = left;
         } else {
-            (length, offset) = (length - left, offset + left);
+            length = length - left;
+            offset = offset + left;
         }
     }
     if proof.bytes.len() != length || proof.siblings.len() != turns.len() {

@@ -31,7 +31,8 @@ impl Stripe {
         let Scheme::ReedSolomon { data, parity } = scheme else {
             return Err(StripeError::NoStripe(scheme));
         };
-        let (data, parity) = (usize::from(data), usize::from(parity));
+        let data = usize::from(data);
+        let parity = usize::from(parity);
         Ok(Self {
             data,
             parity,
@@ -160,7 +161,8 @@ impl Stripe {
         pieces
             .iter_mut()
             .for_each(|piece| *piece = piece.take().filter(|p| p.len() == each));
-        let (good, needed) = (pieces.iter().flatten().count(), self.data);
+        let good = pieces.iter().flatten().count();
+        let needed = self.data;
         if good < needed {
             Err(StripeError::TooFew { good, needed })
         } else {
@@ -172,11 +174,14 @@ impl Stripe {
 /// Returns `length` bytes from offset `start`, zero-padded past the end. A range within one part is not
 /// copied.
 fn piece_of(parts: &[Bytes], start: usize, length: usize) -> Bytes {
-    let (mut at, mut copied) = (0, Vec::new());
+    let mut at = 0;
+    let mut copied = Vec::new();
     for part in parts {
-        let (begin, end) = (at, at + part.len());
+        let begin = at;
+        let end = at + part.len();
         at = end;
-        let (from, to) = (start.max(begin), (start + length).min(end));
+        let from = start.max(begin);
+        let to = (start + length).min(end);
         if from >= to {
             continue;
         }
@@ -359,7 +364,8 @@ mod tests {
 
     #[test]
     fn stripe_is_joined_despite_one_missing_and_one_wrong_piece() {
-        let (scheme, bytes): (Scheme, Vec<u8>) = ("rs:4+2".parse().unwrap(), (0..=200).collect());
+        let scheme: Scheme = "rs:4+2".parse().unwrap();
+        let bytes: Vec<u8> = (0..=200).collect();
         let cut = Stripe::new(scheme)
             .unwrap()
             .cut(&[Bytes::from(bytes.clone())])

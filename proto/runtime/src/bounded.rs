@@ -197,7 +197,8 @@ mod tests {
             .await
             .unwrap();
         let address = bounded.local_addr().unwrap().address;
-        let (mut clients, mut served) = (Vec::new(), Vec::new());
+        let mut clients = Vec::new();
+        let mut served = Vec::new();
         for _ in 0..3 {
             clients.push(TcpStream::connect(address).await.unwrap());
             served.push(bounded.accept().await.0);

@@ -91,10 +91,8 @@ impl Control {
 
     /// Serves commands with `answer` until the returned future is dropped.
     pub async fn serve(self, answer: impl Fn(String) -> Answering + Send + Sync + 'static) {
-        let (places, answer) = (
-            Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS)),
-            Arc::new(answer),
-        );
+        let places = Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS));
+        let answer = Arc::new(answer);
         let mut answering = tokio::task::JoinSet::new();
         loop {
             let Ok(place) = places.clone().acquire_owned().await else {

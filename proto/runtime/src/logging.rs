@@ -96,7 +96,8 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
         // Cannot fail: `try_init` succeeds only once.
         let _ = FILTER.set(handle);
         // The environment variable overrides the file, and an operator's runtime change overrides both.
-        let (file, over) = (config.filter.clone(), std::env::var(VARIABLE).ok());
+        let file = config.filter.clone();
+        let over = std::env::var(VARIABLE).ok();
         live::offer(
             "log",
             &["filter"],

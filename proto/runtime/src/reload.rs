@@ -81,10 +81,8 @@ mod tests {
                 .map(|(k, v)| (k.to_string(), v.to_string()))
                 .collect()
         };
-        let (old, new): (Flat, Flat) = (
-            flat(&[("a", "1"), ("b", "2"), ("c", "3")]),
-            flat(&[("a", "1"), ("b", "4"), ("d", "5")]),
-        );
+        let old: Flat = flat(&[("a", "1"), ("b", "2"), ("c", "3")]);
+        let new: Flat = flat(&[("a", "1"), ("b", "4"), ("d", "5")]);
         assert_eq!(changes(&old, &new), ["b", "c", "d"]);
     }
 }

@@ -62,7 +62,9 @@ fn threads() -> String {
         .flatten()
     {
         let read = |name| std::fs::read_to_string(thread.path().join(name)).unwrap_or_default();
-        let (name, stat, place) = (read("comm"), read("stat"), read("wchan"));
+        let name = read("comm");
+        let stat = read("stat");
+        let place = read("wchan");
         // The thread name before these fields may contain spaces.
         let rest: Vec<&str> = stat
             .rsplit(')')

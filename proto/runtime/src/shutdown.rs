@@ -47,10 +47,8 @@ impl Shutdown {
 
     /// Requests shutdown on SIGTERM or SIGINT.
     pub fn on_signals(&self) -> std::io::Result<()> {
-        let (mut term, mut interrupt) = (
-            signal(SignalKind::terminate())?,
-            signal(SignalKind::interrupt())?,
-        );
+        let mut term = signal(SignalKind::terminate())?;
+        let mut interrupt = signal(SignalKind::interrupt())?;
         let token = self.clone();
         wmall_tasks::spawn(async move {
             tokio::select! {

@@ -96,7 +96,8 @@ pub struct Tls {
 impl Tls {
     /// Loads the certificate and key. The error is a message for the operator.
     pub fn new(files: TlsFiles) -> Result<Self, String> {
-        let (read_at, (acceptor, certificate)) = (modified(&files), files.acceptor()?);
+        let read_at = modified(&files);
+        let (acceptor, certificate) = files.acceptor()?;
         Ok(Self {
             files,
             read_at,

@@ -217,16 +217,14 @@ mod tests {
                 .map(|finding| finding.code)
                 .collect::<Vec<_>>()
         };
-        let (fresh, late) = (
-            Validity {
-                left_ms: 25,
-                total_ms: 100,
-            },
-            Validity {
-                left_ms: 24,
-                total_ms: 100,
-            },
-        );
+        let fresh = Validity {
+            left_ms: 25,
+            total_ms: 100,
+        };
+        let late = Validity {
+            left_ms: 24,
+            total_ms: 100,
+        };
         let good = GatewayReport {
             failed: 0,
             identity: fresh,

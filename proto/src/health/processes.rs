@@ -26,10 +26,12 @@ pub fn heard(
 
 pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
     let mut releases: BTreeMap<&str, u64> = BTreeMap::new();
-    let (mut known, mut processes) = (u32::MAX, 0);
+    let mut known = u32::MAX;
+    let mut processes = 0;
     for release in heard(status).filter_map(|(_, release, _)| release) {
         *releases.entry(&release.version).or_default() += 1;
-        (known, processes) = (known.min(release.newest_level), processes + 1);
+        known = known.min(release.newest_level);
+        processes = processes + 1;
     }
     if releases.len() > 1 {
         let processes = |count: u64| if count == 1 { "process" } else { "processes" };

@@ -85,7 +85,8 @@ fn low(status: &ClusterStatus, holds: VolumeUse) -> Option<String> {
         .iter()
         .filter(|v| v.holds == holds && v.room.is_low());
     let each = low.map(|v| {
-        let (free, bound) = (mebibytes(v.room.free_bytes), mebibytes(v.room.bound_bytes));
+        let free = mebibytes(v.room.free_bytes);
+        let bound = mebibytes(v.room.bound_bytes);
         format!("{} has {free} free (minimum {bound})", v.member)
     });
     let each: Vec<String> = each.collect();

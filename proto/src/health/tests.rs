@@ -135,7 +135,8 @@ fn forecast(days: u64) -> Forecast {
         now: None,
         in_90_days: None,
     };
-    let (crossings, growth) = (vec![crossing], 1);
+    let crossings = vec![crossing];
+    let growth = 1;
     Forecast {
         samples: 2,
         span_ms: 1,
@@ -426,11 +427,9 @@ const BROKEN: &[(&str, Break, &str)] = &[
 ];
 
 fn at(status: &mut ClusterStatus, level: CapacityLevel, ppm: u64) {
-    (
-        status.capacity.level,
-        status.capacity.ratio_ppm,
-        status.capacity.overall_ppm,
-    ) = (level, ppm, ppm);
+    status.capacity.level = level;
+    status.capacity.ratio_ppm = ppm;
+    status.capacity.overall_ppm = ppm;
 }
 
 #[test]
@@ -440,7 +439,8 @@ fn each_check_reports_its_finding() {
         assert_eq!(health(&status), [], "a healthy cluster");
         breaks(&mut status);
         let row = TABLE.iter().find(|row| row.code == *code).unwrap();
-        let (severity, advice) = (row.severity, row.advice);
+        let severity = row.severity;
+        let advice = row.advice;
         let expected = Finding {
             code,
             severity,
@@ -580,7 +580,8 @@ fn markdown() -> String {
 
 #[test]
 fn the_documentation_has_the_table_as_it_is() {
-    let (told, table) = (include_str!("../../../docs/health.md"), markdown());
+    let told = include_str!("../../../docs/health.md");
+    let table = markdown();
     assert!(
         told.contains(&table),
         "docs/health.md is to have this table:\n\n{table}"

@@ -46,7 +46,8 @@ impl Carried {
 
     /// Decodes a trace context.
     pub fn from_bytes(bytes: [u8; Self::BYTES]) -> Self {
-        let (mut trace, mut span) = ([0; 16], [0; 8]);
+        let mut trace = [0; 16];
+        let mut span = [0; 8];
         let (first, second) = bytes.split_at(trace.len());
         trace.copy_from_slice(first);
         span.copy_from_slice(second);
@@ -63,10 +64,8 @@ impl Carried {
     }
 
     pub(crate) fn continue_in(self, span: &Span) {
-        let (trace, parent) = (
-            TraceId::from_bytes(self.trace),
-            SpanId::from_bytes(self.span),
-        );
+        let trace = TraceId::from_bytes(self.trace);
+        let parent = SpanId::from_bytes(self.span);
         let remote = SpanContext::new(
             trace,
             parent,

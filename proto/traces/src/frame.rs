@@ -51,7 +51,8 @@ impl Frame {
     /// Starts a step for a call to or from `peer`.
     #[track_caller]
     pub fn with_peer(name: &'static str, peer: &str) -> Self {
-        let (task, place) = (tokio::task::try_id(), Location::caller());
+        let task = tokio::task::try_id();
+        let place = Location::caller();
         let step = Step {
             task,
             name,

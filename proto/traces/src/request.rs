@@ -111,7 +111,8 @@ mod tests {
         let subscriber = tracing_subscriber::registry().with(tracing_subscriber::fmt::layer());
         tracing::subscriber::with_default(subscriber, || {
             assert_eq!(RequestTag::current(), None);
-            let (id, span) = (RequestTag::new(), tracing::error_span!("call"));
+            let id = RequestTag::new();
+            let span = tracing::error_span!("call");
             id.mark(&span);
             let _within = span.entered();
             let _deeper = tracing::error_span!("step").entered();

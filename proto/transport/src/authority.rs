@@ -40,7 +40,8 @@ pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
             source,
         })
     };
-    let (pem, key) = (read(CA_FILE)?, read(CA_KEY_FILE)?);
+    let pem = read(CA_FILE)?;
+    let key = read(CA_KEY_FILE)?;
     let cluster = cluster_of(&pem).ok_or_else(|| IdentityError::Malformed {
         path: folder.join(CA_FILE).display().to_string(),
         what: "wmall cluster CA certificate",

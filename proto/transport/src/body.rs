@@ -58,7 +58,8 @@ pub async fn collect(
     length: usize,
     mut each: impl FnMut(&Bytes) + Send,
 ) -> Result<Vec<Bytes>, RpcError> {
-    let (mut parts, mut received) = (Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut received = 0;
     while let Some(part) = body.next().await? {
         received += part.len();
         if received > length {

@@ -104,7 +104,8 @@ impl Resolver {
             .map(|address| (address.port(), running(address)))
             .collect();
         let deadline = Instant::now() + wait;
-        let (mut found, mut failed) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut failed = Vec::new();
         for (port, host) in begun {
             let ips = match host {
                 Ok(ip) => Ok(vec![ip]),
@@ -159,7 +160,8 @@ impl Resolver {
         }
         let (tell, answer) = watch::channel(None);
         known.running = Some(answer.clone());
-        let (this, name) = (self.clone(), name.clone());
+        let this = self.clone();
+        let name = name.clone();
         wmall_tasks::spawn(async move {
             let found = match tokio::net::lookup_host((name.as_str(), 0)).await {
                 Ok(found) => Ok(found
@@ -220,7 +222,8 @@ pub(crate) async fn dial<T>(
         };
     // Shorten the head start so that all attempts begin within the first half of the timeout.
     let head_start = HEAD_START.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
-    let (mut left, mut tries) = (found.into_iter(), JoinSet::new());
+    let mut left = found.into_iter();
+    let mut tries = JoinSet::new();
     let mut failed = None;
     loop {
         if let Some(address) = left.next() {

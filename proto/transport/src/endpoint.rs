@@ -115,7 +115,8 @@ impl Endpoint {
             revoked.subscribe(),
         );
         let pool = Arc::new(pool);
-        let (cluster, ca_fingerprint) = (identity.cluster(), identity.ca_fingerprint());
+        let cluster = identity.cluster();
+        let ca_fingerprint = identity.ca_fingerprint();
         let holders = Holders::default();
         Ok(Self {
             tcp: TcpPool::new(connector, cluster, revoked.subscribe()),

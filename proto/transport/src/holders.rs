@@ -150,7 +150,8 @@ impl Holders {
     }
 
     pub(crate) fn client(&self, peer: &Peer) -> Client {
-        let (holder, privileged) = (Arc::new(peer.actor()), peer.role.is_privileged());
+        let holder = Arc::new(peer.actor());
+        let privileged = peer.role.is_privileged();
         Client {
             holder,
             privileged,

@@ -56,7 +56,9 @@ impl Issuer {
             path: folder.join(name).display().to_string(),
             what,
         };
-        let (ca, pem, key_pem) = (text(CA_FILE)?, text(ISSUER_FILE)?, text(ISSUER_KEY_FILE)?);
+        let ca = text(CA_FILE)?;
+        let pem = text(ISSUER_FILE)?;
+        let key_pem = text(ISSUER_KEY_FILE)?;
         let cluster =
             cluster_of(&ca).ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
         let ca = CertificateDer::from_pem_slice(ca.as_bytes())

@@ -63,7 +63,8 @@ impl JoinServer {
         let config = server_config(identity)?;
         let failed = |source| BindError::Socket { address, source };
         let socket = tuning::open(address).map_err(failed)?;
-        let (endpoint, runtime) = (ephemeral_config(), Arc::new(quinn::TokioRuntime));
+        let endpoint = ephemeral_config();
+        let runtime = Arc::new(quinn::TokioRuntime);
         Ok(Self(
             quinn::Endpoint::new(endpoint, Some(config), socket, runtime).map_err(failed)?,
         ))
@@ -329,8 +330,10 @@ impl JoinClient {
                 format!("{} at {}: {e}", member.name, member.join),
             )
         };
-        let (configure, addresses) = (|_| self.config.clone(), [member.join.clone()]);
-        let (places, name) = ((addresses.as_slice(), None), member.name.as_str());
+        let configure = |_| self.config.clone();
+        let addresses = [member.join.clone()];
+        let places = (addresses.as_slice(), None);
+        let name = member.name.as_str();
         let dialling = dial(
             &self.resolver,
             &self.sockets,

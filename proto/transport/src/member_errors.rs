@@ -264,10 +264,8 @@ mod tests {
     #[test]
     fn a_reason_that_names_its_member_is_not_named_twice() {
         let at = |reason| (ErrorCode::Unreachable, reason, "");
-        let (one, two) = (
-            "metadata-1 at 10.0.0.1:7001: gone",
-            "metadata-2 at 10.0.0.2:7001: gone",
-        );
+        let one = "metadata-1 at 10.0.0.1:7001: gone";
+        let two = "metadata-2 at 10.0.0.2:7001: gone";
         assert_eq!(said(&[at(one), at(two)]).told(), format!("{one}; {two}"));
     }
 

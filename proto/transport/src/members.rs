@@ -316,7 +316,8 @@ impl Members {
     pub async fn call_each(&self, request: &Request) -> Result<Vec<Response>, RpcError> {
         let known = self.known();
         let members = &known.targets[..known.members];
-        let (mut answers, mut said) = (Vec::with_capacity(members.len()), MemberErrors::default());
+        let mut answers = Vec::with_capacity(members.len());
+        let mut said = MemberErrors::default();
         for member in members.iter() {
             match self.endpoint.call(member, request, CALL_TIMEOUT / 4).await {
                 Ok(answer) => answers.push(answer),
@@ -418,7 +419,8 @@ impl Members {
         let known = self.known();
         let (members, seeds) = known.targets.split_at(known.members);
         let first = self.next.fetch_add(1, Ordering::Relaxed) % members.len();
-        let (deadline, count) = (Instant::now() + timeout, known.targets.len());
+        let deadline = Instant::now() + timeout;
+        let count = known.targets.len();
         let mut said = MemberErrors::default();
         let order = self
             .nearest_first(
@@ -443,7 +445,8 @@ impl Members {
 
     async fn round(&self, request: &Request, deadline: Instant) -> Result<Reply, RoundError> {
         let mut members = self.known().targets.clone();
-        let (mut said, mut again) = (MemberErrors::default(), false);
+        let mut said = MemberErrors::default();
+        let mut again = false;
         let mut next = Some(self.first(&members, request, deadline).await);
         // The follower that is asked a second time, to forward the call.
         let mut forwarder = None;

@@ -79,8 +79,9 @@ impl Pool {
         credentials: Arc<Credentials>,
         revoked: watch::Receiver<Arc<[Revocation]>>,
     ) -> Self {
-        let (resolver, slots, elsewhere) =
-            (Resolver::default(), Mutex::default(), Mutex::default());
+        let resolver = Resolver::default();
+        let slots = Mutex::default();
+        let elsewhere = Mutex::default();
         Self {
             sockets,
             resolver,
@@ -210,7 +211,8 @@ impl Pool {
                 .ok_or(error.clone());
         }
         // Dial in a separate task, so that it continues for later callers if this one times out.
-        let (this, target) = (self.clone(), target.clone());
+        let this = self.clone();
+        let target = target.clone();
         let dialling = wmall_tasks::spawn(async move {
             let dialled = this.fill(&mut slot, &target, generation).await;
             let mut reached = this.reached();
@@ -264,7 +266,8 @@ impl Pool {
         target: &Target,
         answered: Option<SocketAddr>,
     ) -> Result<(Connection, Peer), RpcError> {
-        let (addresses, name) = (self.addresses(target), target.node.as_str());
+        let addresses = self.addresses(target);
+        let name = target.node.as_str();
         let is_meant = |connection: &Connection| self.verify_peer(target, connection);
         let places = (addresses.as_slice(), answered);
         let dialling = dial(

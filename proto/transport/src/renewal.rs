@@ -49,7 +49,8 @@ impl Renewal {
     /// Runs until aborted. Installs each new identity in `endpoint` and passes it to `also`.
     pub async fn run(self, endpoint: Endpoint, also: impl Fn(&Identity) + Send + Sync) {
         loop {
-            let (peer, now) = (endpoint.peer(), now_ms());
+            let peer = endpoint.peer();
+            let now = now_ms();
             let due = peer.due_in(now);
             if !due.is_zero() {
                 tokio::time::sleep(due.min(CLOCK_CHECK_INTERVAL)).await;
@@ -109,7 +110,8 @@ impl Renewal {
         let issued = match &self.by {
             RenewBy::Issuer(issuer, lifetime) => {
                 let peer = identity.peer();
-                let (role, node) = (peer.role, peer.node.clone());
+                let role = peer.role;
+                let node = peer.node.clone();
                 issuer.answer(
                     &csr,
                     &Subject {
@@ -138,7 +140,8 @@ impl Renewal {
     /// Stores the new certificate and keeps the current one as the previous certificate. Returns an error if
     /// the new one has expired or is not valid yet, so that the current one stays in use.
     fn keep(&self, before: &Identity, issued: &IssuedCertificate) -> Result<Identity, RpcError> {
-        let (peer, now) = (check(before, issued)?, now_ms());
+        let peer = check(before, issued)?;
+        let now = now_ms();
         if peer.remaining(now).is_zero() {
             return Err(clock_skew_error(
                 "has already expired according to the local clock",

@@ -268,12 +268,12 @@ pub fn ledger(bytes: &[u8]) {
     });
     if let Ok(transaction) = Transaction::check(bytes, id, &Anybody) {
         assert_eq!(wmall_ledger::encode(&transaction), bytes);
-        let (sequence, epoch, time) = (Sequence(1), Epoch(0), Time(1));
-        let (parent, proposal, transactions) = (
-            id.0,
-            Digest([0; 32]),
-            vec![transaction.clone(), transaction],
-        );
+        let sequence = Sequence(1);
+        let epoch = Epoch(0);
+        let time = Time(1);
+        let parent = id.0;
+        let proposal = Digest([0; 32]);
+        let transactions = vec![transaction.clone(), transaction];
         let block = wmall_ledger::Block {
             sequence,
             epoch,
@@ -294,7 +294,8 @@ pub fn ledger(bytes: &[u8]) {
         assert_eq!(wmall_ledger::encode(&genesis), bytes);
         let _ = genesis.state();
     }
-    let (root, account) = (Digest([7; 32]), AccountId([0; 32]));
+    let root = Digest([7; 32]);
+    let account = AccountId([0; 32]);
     if let Ok(proof) = wmall_ledger::decode::<AccountProof>(bytes) {
         assert!(proof.verify(&root, &account).is_err());
     }
@@ -332,13 +333,11 @@ impl Signer for Anybody {
 /// Feeds arbitrary bytes, as a sequence of consensus messages, to one validator of four. Every message that
 /// decodes must round-trip, and the consensus core must handle it without panicking.
 pub fn consensus(bytes: &[u8]) {
-    let (chain, config) = (
-        ChainId(Digest([3; 32])),
-        Config {
-            checkpoint_interval: 1,
-            ..Config::default()
-        },
-    );
+    let chain = ChainId(Digest([3; 32]));
+    let config = Config {
+        checkpoint_interval: 1,
+        ..Config::default()
+    };
     let keys: Vec<PublicKey> = (1..=4).map(|n| [n; 32]).collect();
     let (Some(&own), Ok(set)) = (keys.first(), ValidatorSet::new(Epoch(0), keys.clone())) else {
         return;
@@ -352,10 +351,12 @@ pub fn consensus(bytes: &[u8]) {
         change: None,
         batches: Vec::new(),
     }];
-    let (mut rest, mut now) = (bytes, 0);
+    let mut rest = bytes;
+    let mut now = 0;
     // Simulated host behaviour: whether a stored batch is reported as already executed, and whether a state
     // sync succeeds.
-    let (mut done, mut finds) = (false, false);
+    let mut done = false;
+    let mut finds = false;
     // The fuzzer cannot guess the replica's request nonces, so some responses are patched with the latest
     // one.
     let mut asked = Nonce(0);
@@ -406,7 +407,8 @@ pub fn consensus(bytes: &[u8]) {
             more.split_at(usize::from(u16::from_le_bytes([low, high])).min(more.len()));
         rest = more;
         now += u64::from(wait) * 20;
-        (done, finds) = (who & 0x80 != 0, who & 0x40 != 0);
+        done = who & 0x80 != 0;
+        finds = who & 0x40 != 0;
         inputs.push(Input::Tick);
         let Ok(mut decoded) = Message::decode(message) else {
             continue;
@@ -417,7 +419,8 @@ pub fn consensus(bytes: &[u8]) {
         {
             *nonce = asked;
         }
-        let (max_batches, window) = (config.max_batches, config.window());
+        let max_batches = config.max_batches;
+        let window = config.window();
         let rules = Rules {
             chain: &chain,
             sets: &memory.sets,

@@ -26,10 +26,8 @@ struct Net {
 
 impl Net {
     fn up(members: usize, options: &[&str]) -> Self {
-        let (count, chain) = (
-            members.to_string(),
-            ["--validators", "4", "--segment-blocks", "20"],
-        );
+        let count = members.to_string();
+        let chain = ["--validators", "4", "--segment-blocks", "20"];
         let cluster = Cluster::up_with(
             &[
                 &["--metadata", &count, "--snapshot-blocks", "20"],
@@ -281,7 +279,8 @@ impl Net {
         self.each("stop", &VALIDATORS);
         for validator in VALIDATORS {
             let config = self.cluster.node_config(validator).display().to_string();
-            let (right, wrong) = (height.to_string(), (height - 10).to_string());
+            let right = height.to_string();
+            let wrong = (height - 10).to_string();
             let resume = ["--config", &config, "validator", "resume", "--height"];
             wmall_fails(&[&resume[..], &[&right]].concat()).expect(5, "unsafe");
             wmall_fails(&[&resume[..], &[&wrong, "--yes"]].concat()).expect(5, "unsafe");
@@ -524,10 +523,8 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
 #[ignore = "test-all"]
 fn final_blocks_survive_random_incidents() {
     let number = |name: &str, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
-    let (rounds, mut random) = (
-        number("WMALL_ROUNDS", 3),
-        Rng::new(number("WMALL_SEED", 18)),
-    );
+    let rounds = number("WMALL_ROUNDS", 3);
+    let mut random = Rng::new(number("WMALL_SEED", 18));
     let mut net = Net::up(3, &["--data", "5"]);
     let nodes =
         ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));

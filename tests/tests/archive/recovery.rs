@@ -14,7 +14,8 @@ fn pass_epochs(cluster: &Cluster) {
         .join("accounts/operator.key")
         .display()
         .to_string();
-    let (users, file) = (ChainUsers::of(cluster), cluster.path("decision"));
+    let users = ChainUsers::of(cluster);
+    let file = cluster.path("decision");
     for epoch in 1..=EPOCHS {
         cluster.run(&["chain", "council", "seats", "--out", &file]);
         cluster.run(&["chain", "council", "sign", "--key", &council, &file]);
@@ -35,11 +36,9 @@ fn pass_epochs(cluster: &Cluster) {
 /// Crashes the archive writer during an upload, then kills the metadata leader and a data node. Another
 /// validator must finish the upload.
 fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
-    let (users, writer, leader) = (
-        ChainUsers::of(cluster),
-        next_writer(cluster),
-        cluster.leader(),
-    );
+    let users = ChainUsers::of(cluster);
+    let writer = next_writer(cluster);
+    let leader = cluster.leader();
     cluster.devnet("stop", &writer, &[]);
     let mut ending = Beside::faulty(&cluster.node_config(&writer), &["abort-at", "ChunkPut"]);
     wait_for(cluster, &writer, |v| {
@@ -122,11 +121,10 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
     (1..=4).for_each(|n| cluster.devnet("kill", &format!("validator-{n}"), &[]));
 
     // Give valid files false names that are tried first. A tail poses as a segment with different boundaries.
-    let (snapshot, segments) = (
-        newest(&short, Kind::Snapshot).unwrap(),
-        files(&cluster, &long, Kind::Segment),
-    );
-    let (last, later) = (*segments.last().unwrap(), Sequence(base + SNAPSHOT));
+    let snapshot = newest(&short, Kind::Snapshot).unwrap();
+    let segments = files(&cluster, &long, Kind::Segment);
+    let last = *segments.last().unwrap();
+    let later = Sequence(base + SNAPSHOT);
     alias(
         &cluster,
         &short,

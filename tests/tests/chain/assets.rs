@@ -253,7 +253,8 @@ fn an_asset_is_created_issued_held_and_burnt() {
 #[ignore = "test-all"]
 fn a_reference_pays_once_despite_races_and_timeouts() {
     let cluster = &up();
-    let (payer, payee) = (User::operator(cluster), User::new(cluster, "payee"));
+    let payer = User::operator(cluster);
+    let payee = User::new(cluster, "payee");
     let pay = |units, reference| {
         [
             "chain",

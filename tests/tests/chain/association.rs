@@ -6,13 +6,11 @@ use super::*;
 
 /// Starts a node that has no seat, and returns its address.
 fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
-    let (home, first) = (
-        home(cluster, name),
-        cluster
-            .address("validator-1")
-            .parse::<std::net::SocketAddr>()
-            .unwrap(),
-    );
+    let home = home(cluster, name);
+    let first = cluster
+        .address("validator-1")
+        .parse::<std::net::SocketAddr>()
+        .unwrap();
     std::fs::create_dir(&home).unwrap();
     let address =
         std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port())
@@ -100,7 +98,8 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
         ),
     ];
     let members = candidates.map(|(name, key, address)| {
-        let (member, file) = (User::of_devnet(cluster, name), cluster.path("statement"));
+        let member = User::of_devnet(cluster, name);
+        let file = cluster.path("statement");
         operator.sends(
             cluster,
             &[
@@ -164,7 +163,8 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
 
     // With a third old validator down, the chain continues only if both new ones vote.
     cluster.devnet("kill", "validator-3", &[]);
-    let (shop, decision) = (User::new(cluster, "shop"), cluster.path("admission"));
+    let shop = User::new(cluster, "shop");
+    let decision = cluster.path("admission");
     cluster.run(&words(&format!(
         "member admit {} --name Cakes --role merchant --deposit 200 --out {decision}",
         shop.address
@@ -187,7 +187,8 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
     );
     assert_says(&cluster.run(&["member", "ls"]), "Cakes");
 
-    let (acknowledged, runtime) = (load.end().1, tokio::runtime::Runtime::new().unwrap());
+    let acknowledged = load.end().1;
+    let runtime = tokio::runtime::Runtime::new().unwrap();
     let height = operator.sends(cluster, &["chain", "transfer", &shop.address, "1"])["height"]
         .as_u64()
         .unwrap();
@@ -196,12 +197,10 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
         .chain
         .unwrap();
     config.validators.truncate(1);
-    let (first, mut blocks) = (
-        runtime
-            .block_on(ChainClient::new(&config, LONG).unwrap().any())
-            .unwrap(),
-        Vec::new(),
-    );
+    let first = runtime
+        .block_on(ChainClient::new(&config, LONG).unwrap().any())
+        .unwrap();
+    let mut blocks = Vec::new();
     while (blocks.len() as u64) < height {
         blocks.extend(
             runtime

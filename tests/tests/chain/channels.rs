@@ -112,25 +112,21 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
         "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10 --production",
     ));
     (1..=4).for_each(|number| cluster.devnet("stop", &format!("validator-{number}"), &[]));
-    let (channel, genesis) = (
-        On::channel(&cluster),
-        cluster
-            .folder()
-            .join("channels/channel-1-genesis")
-            .display()
-            .to_string(),
-    );
+    let channel = On::channel(&cluster);
+    let genesis = cluster
+        .folder()
+        .join("channels/channel-1-genesis")
+        .display()
+        .to_string();
     let verified = channel.run(&format!("chain genesis verify --dir {genesis}"));
     let [long, short] = [0, 1].map(|at| verified["buckets"][at].as_str().unwrap().to_string());
     let (_, early) = channel.record();
 
     // A new member replaces the fourth.
-    let (dir, address) = (
-        cluster.path("newcomer"),
-        wmall_runtime::ports::Ports::new(cluster_ip(&cluster))
-            .take()
-            .unwrap(),
-    );
+    let dir = cluster.path("newcomer");
+    let address = wmall_runtime::ports::Ports::new(cluster_ip(&cluster))
+        .take()
+        .unwrap();
     cluster.run(&words(&format!(
         "channel join --genesis {genesis} --dir {dir} --validator newcomer={address}"
     )));
@@ -191,10 +187,8 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
     });
 
     // The validators agreed on one file for each range of blocks.
-    let (records, segments) = (
-        names(&cluster, &format!("{long}/keys/")),
-        names(&cluster, &format!("{long}/segments/")),
-    );
+    let records = names(&cluster, &format!("{long}/keys/"));
+    let segments = names(&cluster, &format!("{long}/segments/"));
     let ranges: Vec<wmall_archive::ArchiveName> =
         segments.iter().map(|name| name.parse().unwrap()).collect();
     assert_eq!(
@@ -256,11 +250,10 @@ fn cluster_ip(cluster: &Cluster) -> std::net::IpAddr {
 #[ignore = "test-all"]
 fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     let cluster = super::points::up_in_production(&["1", "--channels", "1"]);
-    let (main, side) = (On(&cluster, cluster.config()), On::channel(&cluster));
-    let ([alice, relay], gateway) = (
-        ["alice", "relay"].map(|name| User::new(&cluster, name)),
-        User::of_devnet(&cluster, "gateway"),
-    );
+    let main = On(&cluster, cluster.config());
+    let side = On::channel(&cluster);
+    let [alice, relay] = ["alice", "relay"].map(|name| User::new(&cluster, name));
+    let gateway = User::of_devnet(&cluster, "gateway");
     let send = |from: &On<'_>, to: &On<'_>, (payer, payee): (&User, &User), rest: &str| {
         from.run(&format!(
             "bridge send --peer {} {} {rest} --key {}",

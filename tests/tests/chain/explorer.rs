@@ -29,10 +29,8 @@ struct Scene {
 }
 
 async fn scene(cluster: &Cluster) -> Scene {
-    let (shop, [till, alice, bob]) = (
-        User::of_devnet(cluster, "merchant-1"),
-        ["till", "alice", "bob"].map(|name| User::new(cluster, name)),
-    );
+    let shop = User::of_devnet(cluster, "merchant-1");
+    let [till, alice, bob] = ["till", "alice", "bob"].map(|name| User::new(cluster, name));
     shop.sends(
         cluster,
         &words(&format!(
@@ -88,10 +86,8 @@ fn check_figures(
         ..
     }: &Scene,
 ) {
-    let (browser, account) = (
-        signed_in(cluster, alice),
-        format!("/accounts/{}", alice.address),
-    );
+    let browser = signed_in(cluster, alice);
+    let account = format!("/accounts/{}", alice.address);
     let running = |query: &str| {
         let page = browser.json(&format!("{account}?{query}"));
         Vec::from_iter(
@@ -155,14 +151,12 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
         batch,
         payment,
     } = scene;
-    let (home, mut remote) = (
-        cluster
-            .node_config("validator-4")
-            .parent()
-            .unwrap()
-            .to_owned(),
-        String::new(),
-    );
+    let home = cluster
+        .node_config("validator-4")
+        .parent()
+        .unwrap()
+        .to_owned();
+    let mut remote = String::new();
     cluster.reconfigure("validator-4", |raw| {
         remote = let_in(cluster, &home, raw);
         wmall_tests::section(raw, "rpc").insert("index_blocks".into(), 10_000.into());
@@ -185,10 +179,8 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
             .unwrap()
             .chain
             .unwrap();
-        let (chain, started) = (
-            ChainClient::new(&config, LONG).unwrap(),
-            std::time::Instant::now(),
-        );
+        let chain = ChainClient::new(&config, LONG).unwrap();
+        let started = std::time::Instant::now();
         let rpc = loop {
             match chain.any().await {
                 Ok(rpc) if rpc.status().await.is_ok_and(|status| !status.is_behind()) => break rpc,
@@ -196,15 +188,13 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         };
-        let (own, draft) = (
-            Hex::from(alice.id()),
-            Unsigned::new(
-                &chain.genesis().id(),
-                alice.id(),
-                0,
-                0,
-                wmall_chain_runtime::payments::Act::Void { hold: 1 }.body(),
-            ),
+        let own = Hex::from(alice.id());
+        let draft = Unsigned::new(
+            &chain.genesis().id(),
+            alice.id(),
+            0,
+            0,
+            wmall_chain_runtime::payments::Act::Void { hold: 1 }.body(),
         );
         let draft = wmall_chain_api::Bytes(wmall_ledger::encode(
             &KeyFile::load(alice.key.as_ref()).unwrap().sign(draft),
@@ -331,12 +321,11 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
 fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
     let options = ["--protocol", "1", "--segment-blocks", "20", "--explorer"];
     let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());
-    let (operator, payee) = (User::operator(cluster), User::new(cluster, "payee"));
+    let operator = User::operator(cluster);
+    let payee = User::new(cluster, "payee");
     let paid = operator.sends(cluster, &["chain", "transfer", &payee.address, "7"]);
-    let (browser, block) = (
-        signed_in(cluster, &payee),
-        format!("/blocks/{}", paid["height"]),
-    );
+    let browser = signed_in(cluster, &payee);
+    let block = format!("/blocks/{}", paid["height"]);
     wait_until("the block is archived", LONG, || {
         browser.json(&block)["disks"][0]["node"] == "data-1"
     });
@@ -385,10 +374,8 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
         noodle.sends(cluster, &words(command));
     }
     // The council gets a second key, so that its decisions need two signatures.
-    let (chain, operator) = (
-        client(cluster),
-        KeyFile::load(User::operator(cluster).key.as_ref()).unwrap(),
-    );
+    let chain = client(cluster);
+    let operator = KeyFile::load(User::operator(cluster).key.as_ref()).unwrap();
     let second = KeyFile::generate().unwrap();
     second
         .save(&cluster.folder().join("accounts/councillor.key"))

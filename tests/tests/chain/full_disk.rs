@@ -23,10 +23,8 @@ fn fill(filler: &Path, left: u64) {
 /// for votes.
 fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
     fill(filler, 120 << 20);
-    let (mut victim, key) = (
-        Beside::run(config),
-        cluster.folder().join("accounts/operator.key"),
-    );
+    let mut victim = Beside::run(config);
+    let key = cluster.folder().join("accounts/operator.key");
     wait_for(cluster, "it starts on that disk", is_active);
     for seed in 0.. {
         if victim.has_ended() {
@@ -61,8 +59,11 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     if !is_root() {
         return;
     }
-    let (cluster, disk, victim) = (up(), LoopDisk::new(1000), VALIDATORS[3]);
-    let (home, data) = (home(&cluster, victim), disk.path().join("data"));
+    let cluster = up();
+    let disk = LoopDisk::new(1000);
+    let victim = VALIDATORS[3];
+    let home = home(&cluster, victim);
+    let data = disk.path().join("data");
     cluster.devnet("stop", victim, &[]);
     copy(&home.join("data"), &data);
     let config = home.join("validator.toml");

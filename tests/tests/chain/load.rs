@@ -63,7 +63,8 @@ impl Load {
     pub(super) fn from_stage(cluster: &Cluster, writers: usize, least: Stage) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let write = |_| {
-            let (client, stop) = (client(cluster), stop.clone());
+            let client = client(cluster);
+            let stop = stop.clone();
             let key = KeyFile::generate().unwrap();
             if wmall_devnet::Layout::new(&cluster.folder()).is_production() {
                 super::assets::decide(cluster, &["permit", &key.account().address()]);
@@ -85,7 +86,8 @@ impl Load {
     /// Stops the writers. Returns the keys, and the transactions that were acknowledged.
     pub(super) fn end(self) -> (Vec<KeyFile>, BTreeSet<Hex>) {
         self.stop.store(true, Ordering::Relaxed);
-        let (mut keys, mut all) = (Vec::new(), BTreeSet::new());
+        let mut keys = Vec::new();
+        let mut all = BTreeSet::new();
         for writer in self.writers {
             let (key, done) = writer.join().unwrap();
             keys.push(key);

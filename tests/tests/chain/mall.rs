@@ -74,10 +74,8 @@ fn forget_as_writer(cluster: &Cluster) {
             .unwrap()
     };
     let file = cluster.user("client", "buyer", &["addresses:write"]);
-    let (mut config, mut chain) = (
-        read(file.as_ref()),
-        read(&cluster.folder().join("client.toml"))["chain"].clone(),
-    );
+    let mut config = read(file.as_ref());
+    let mut chain = read(&cluster.folder().join("client.toml"))["chain"].clone();
     chain["genesis"] = cluster
         .folder()
         .join("genesis")
@@ -98,10 +96,9 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
         visitor.json("/mall?words=teas")["products"][0]["rating"]["stars"] == 4
     });
     assert_eq!(visitor.file("/mall/products/2/images/0"), GIF);
-    let (console, [of_shop, of_buyer, of_referrer]) = (
-        format!("/shops/{}", shop.address),
-        [shop, alice, referrer].map(|user| signed_in(cluster, user)),
-    );
+    let console = format!("/shops/{}", shop.address);
+    let [of_shop, of_buyer, of_referrer] =
+        [shop, alice, referrer].map(|user| signed_in(cluster, user));
     assert_eq!(
         [&of_shop, &of_buyer].map(|party| party.json("/orders/1")["state"].clone()),
         ["closed"; 2]

@@ -59,11 +59,9 @@ fn payments_are_made_once_and_reported_truthfully() {
 
     // A membership change that leaves too few running validators needs --force.
     cluster.devnet("stop", VALIDATORS[3], &[]);
-    let (new, ready, decision) = (
-        cluster.path("new.key"),
-        cluster.path("ready"),
-        cluster.path("decision"),
-    );
+    let new = cluster.path("new.key");
+    let ready = cluster.path("ready");
+    let decision = cluster.path("decision");
     cluster.run(&["chain", "key", "new", &new]);
     cluster.run(&[
         "chain",

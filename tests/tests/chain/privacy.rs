@@ -10,10 +10,8 @@ use super::*;
 fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     const CANARY: &str = "canary-in-a-private-record";
     let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4 --production"));
-    let ([shop, bank], file) = (
-        ["shop", "bank"].map(|name| User::sponsored(&cluster, name)),
-        cluster.write("invoice", CANARY.as_bytes()),
-    );
+    let [shop, bank] = ["shop", "bank"].map(|name| User::sponsored(&cluster, name));
+    let file = cluster.write("invoice", CANARY.as_bytes());
     let run = |user: &User, command: &str| {
         cluster.run(&words(&format!("private {command} --key {}", user.key)))
     };
@@ -28,10 +26,8 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     let id = run(&shop, &format!("put invoices {file}"))
         .trim()
         .to_string();
-    let (get, grant) = (
-        format!("get invoices {id} -O -"),
-        format!("grant invoices {}", bank.address),
-    );
+    let get = format!("get invoices {id} -O -");
+    let grant = format!("grant invoices {}", bank.address);
     assert_says(&fails(&bank, &get), "not encrypted to this account");
     assert_says(&fails(&shop, &grant), "private register");
     bank.sends(&cluster, &words("private register"));
@@ -42,10 +38,8 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     assert_eq!(run(&bank, &get), CANARY);
     assert_eq!(files_with(&cluster, CANARY), [""; 0]);
 
-    let (disclosure, genesis) = (
-        cluster.path("disclosure"),
-        cluster.folder().join("genesis").display().to_string(),
-    );
+    let disclosure = cluster.path("disclosure");
+    let genesis = cluster.folder().join("genesis").display().to_string();
     run(&bank, &format!("disclose invoices {id} -O {disclosure}"));
     run(&shop, &format!("{grant} --revoke"));
     assert_says(&fails(&bank, &get), "not encrypted to this account");
@@ -95,17 +89,17 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
         ]
         .concat(),
     );
-    let (shop, [issuer, alice, bob, session, second]) = (
-        User::operator(&cluster),
-        ["issuer", "alice", "bob", "session", "second"].map(|name| User::sponsored(&cluster, name)),
-    );
+    let shop = User::operator(&cluster);
+    let [issuer, alice, bob, session, second] =
+        ["issuer", "alice", "bob", "session", "second"].map(|name| User::sponsored(&cluster, name));
     let sends =
         |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
     let fails =
         |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
     super::assets::decide(&cluster, &["permit", &issuer.address]);
     sends(&issuer, "issuer level region");
-    let (from, menu) = (&issuer.address, format!("{} menu", shop.address));
+    let from = &issuer.address;
+    let menu = format!("{} menu", shop.address);
     let [gold, iron] = [(&alice, "gold"), (&bob, "iron")].map(|(holder, level)| {
         sends(holder, &format!("apply {from}"));
         // The test may run across the start of a week.
@@ -197,10 +191,8 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
         ]
         .concat(),
     );
-    let (alice, [bob, auditor]) = (
-        User::operator(&cluster),
-        ["bob", "auditor"].map(|name| User::sponsored(&cluster, name)),
-    );
+    let alice = User::operator(&cluster);
+    let [bob, auditor] = ["bob", "auditor"].map(|name| User::sponsored(&cluster, name));
     let sends =
         |user: &User, command: &str| user.sends(&cluster, &words(&format!("hidden {command}")));
     let fails =

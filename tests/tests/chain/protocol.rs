@@ -8,7 +8,8 @@ use super::*;
 fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
     let options = ["--protocol", "1", "--segment-blocks", "20"];
     let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());
-    let (operator, payee) = (User::operator(cluster), User::new(cluster, "payee"));
+    let operator = User::operator(cluster);
+    let payee = User::new(cluster, "payee");
     let load = Load::begin(cluster, 2);
     let before = operator.sends(cluster, &["chain", "transfer", &payee.address, "100"]);
     let hold = [
@@ -72,7 +73,8 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
         .iter()
         .map(|change| &change["balance"]);
     assert_eq!(Vec::from_iter(balances), [100, 70, 100, 101]);
-    let (height, export) = (before["height"].to_string(), cluster.path("export"));
+    let height = before["height"].to_string();
+    let export = cluster.path("export");
     cluster.run(&["chain", "export", "--height", &height, "-O", &export]);
     cluster.run(&["chain", "verify", "--height", &height, "--from", &export]);
     cluster.run(&["chain", "audit"]);

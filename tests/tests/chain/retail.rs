@@ -71,7 +71,8 @@ pub(super) fn output_of(command: &mut Command) -> String {
 
 /// A product is sold at several prices, each of which becomes a variant with the SKU `CODE@PRICE`.
 fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
-    let (mut sales, mut of_buyer) = (Vec::<Sale>::new(), BTreeMap::<String, Vec<usize>>::new());
+    let mut sales = Vec::<Sale>::new();
+    let mut of_buyer = BTreeMap::<String, Vec<usize>>::new();
     for row in output_of(Command::new("gzip").arg("-dc").arg(lines))
         .lines()
         .skip(1)
@@ -80,7 +81,8 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
         else {
             panic!("{row}")
         };
-        let (quantity, price): (i64, i64) = (quantity.parse().unwrap(), price.parse().unwrap());
+        let quantity: i64 = quantity.parse().unwrap();
+        let price: i64 = price.parse().unwrap();
         if time >= until || SKIPPED.contains(&code) || price <= 0 {
             continue;
         }
@@ -144,10 +146,8 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
 
 /// Returns a catalogue that has exactly the ordered units in stock.
 fn catalogue(sales: &[Sale], products: &Path) -> String {
-    let (products, mut stock) = (
-        std::fs::read_to_string(products).unwrap(),
-        BTreeMap::<&str, u32>::new(),
-    );
+    let products = std::fs::read_to_string(products).unwrap();
+    let mut stock = BTreeMap::<&str, u32>::new();
     let names = BTreeMap::from_iter(products.lines().filter_map(|row| row.split_once(',')));
     sales
         .iter()
@@ -338,7 +338,8 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
 
 /// Returns the sum of each kind of line over the shop's statements, once the open one has closed.
 async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64> {
-    let (chain, mut sums) = (client(cluster), BTreeMap::new());
+    let chain = client(cluster);
+    let mut sums = BTreeMap::new();
     let period = || {
         cluster.json(&["settlement", "show", "TEA"])["period"]
             .as_u64()
@@ -370,10 +371,8 @@ async fn real_shop_is_replayed_and_its_statements_match() {
     let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
         return;
     };
-    let (lines, until) = (
-        invoices.with_file_name("lines.csv.gz"),
-        std::env::var("WMALL_UNTIL").unwrap_or("2011".into()),
-    );
+    let lines = invoices.with_file_name("lines.csv.gz");
+    let until = std::env::var("WMALL_UNTIL").unwrap_or("2011".into());
     let script = wmall_tests::repository().join("tests/retail/totals.py");
     let expected: Value = serde_json::from_str(&output_of(
         Command::new("python3").arg(script).arg(&lines).arg(&until),

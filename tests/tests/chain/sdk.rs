@@ -132,10 +132,8 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
     cluster.run(&["bucket", "create", "addresses"]);
     for language in ["python", "js"] {
         let order = installed.shell(&format!("read -r order name data <{language}.address || true; echo $data | base64 -d >sealed; echo $order $name"));
-        let ((order, name), file) = (
-            order.trim().split_once(' ').unwrap(),
-            installed.directory.path().join("sealed"),
-        );
+        let (order, name) = order.trim().split_once(' ').unwrap();
+        let file = installed.directory.path().join("sealed");
         cluster.run(&[
             "put",
             &file.display().to_string(),

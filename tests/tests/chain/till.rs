@@ -48,9 +48,11 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
 fn an_import_counts_once_despite_kills() {
     let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
-    let (mut text, mut nets) = ("Reference;Member;Amount\r\n".to_string(), [0i64; 50]);
+    let mut text = "Reference;Member;Amount\r\n".to_string();
+    let mut nets = [0i64; 50];
     for row in 0..8000i64 {
-        let (member, pounds) = (row * 7 % 50, row * 31 % 101 - 50);
+        let member = row * 7 % 50;
+        let pounds = row * 31 % 101 - 50;
         text += &format!("R{row};M{member};{pounds},99\r\n");
         nets[member as usize] += pounds;
     }
@@ -180,10 +182,8 @@ impl Connector {
                 &secret,
             ])
             .args(options);
-        let (mut child, mut line) = (
-            command.stdout(Stdio::piped()).spawn().unwrap(),
-            String::new(),
-        );
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap())
             .read_line(&mut line)
             .unwrap();
@@ -192,10 +192,8 @@ impl Connector {
 
     /// Returns the status of the response to a sale that is signed with `secret`.
     fn post(&self, secret: &str, body: &Value) -> u16 {
-        let (body, key) = (
-            body.to_string(),
-            hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()),
-        );
+        let body = body.to_string();
+        let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         let signature = Hex(hmac::sign(&key, body.as_bytes())
             .as_ref()
             .try_into()
@@ -207,7 +205,8 @@ impl Connector {
                 .unwrap(),
             body.len()
         );
-        let (mut stream, mut status) = (std::net::TcpStream::connect(&self.1).unwrap(), [0; 12]);
+        let mut stream = std::net::TcpStream::connect(&self.1).unwrap();
+        let mut status = [0; 12];
         stream
             .write_all(format!("POST /sales HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes())
             .unwrap();

@@ -33,7 +33,8 @@ struct Balancer {
 impl Balancer {
     /// Listens on loopback, and sends each connection to the first gateway that accepts it.
     fn start(&self) -> SocketAddr {
-        let (listener, balancer) = (TcpListener::bind("127.0.0.1:0").unwrap(), self.clone());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let balancer = self.clone();
         let address = listener.local_addr().unwrap();
         listener.set_nonblocking(true).unwrap();
         tokio::spawn(async move {
@@ -50,7 +51,9 @@ impl Balancer {
             Err(_) => TcpStream::connect(&self.gateways[1]).await?,
             Ok(server) => server,
         };
-        let (mut up, mut down, mut moved) = (vec![0; 1 << 16], vec![0; 1 << 16], 0);
+        let mut up = vec![0; 1 << 16];
+        let mut down = vec![0; 1 << 16];
+        let mut moved = 0;
         while moved < STALL_AFTER {
             let count = tokio::select! {
                 read = client.read(&mut up) => server.write_all(&up[..*read.as_ref().unwrap_or(&0)]).await.and(read)?,
@@ -70,7 +73,8 @@ impl Balancer {
 }
 
 fn run_client(cluster: &Cluster, client: &str, endpoint: SocketAddr) {
-    let (home, tools) = (cluster.path(client), repository().join("target/tools/s3"));
+    let home = cluster.path(client);
+    let tools = repository().join("target/tools/s3");
     std::fs::create_dir(&home).unwrap();
     let mut script = Command::new("timeout");
     script
@@ -115,7 +119,8 @@ async fn run_object_store(
         .with_secret_access_key(&env["AWS_SECRET_ACCESS_KEY"])
         .with_bucket_name("blocks")
         .build()?;
-    let (name, copy) = ("object_store/large".into(), "object_store/copy".into());
+    let name = "object_store/large".into();
+    let copy = "object_store/copy".into();
     let mut upload = WriteMultipart::new(store.put_multipart(&name).await?);
     upload.write(content);
     upload.finish().await?;
@@ -160,14 +165,16 @@ fn stock_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
     s3.put("/blocks/large", &content);
     cluster.run(&["bucket", "set", "blocks", "--public"]);
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (_entered, gate) = (runtime.enter(), Arc::new(Semaphore::new(0)));
+    let _entered = runtime.enter();
+    let gate = Arc::new(Semaphore::new(0));
     let gateways = ["gateway-1", "gateway-2"].map(|name| cluster.address(name));
     let balancers: [_; CLIENTS.len() + 1] = std::array::from_fn(|_| Balancer {
         gateways: gateways.clone(),
         stalled: Arc::default(),
         gate: gate.clone(),
     });
-    let (cluster, endpoints) = (&cluster, balancers.each_ref().map(Balancer::start));
+    let cluster = &cluster;
+    let endpoints = balancers.each_ref().map(Balancer::start);
     std::thread::scope(|scope| {
         let run = |(client, endpoint)| scope.spawn(move || run_client(cluster, client, endpoint));
         let mut clients: Vec<_> = CLIENTS.into_iter().zip(endpoints).map(run).collect();

@@ -62,10 +62,8 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
     }
     assert_eq!(damaged, 1);
     let range = format!("bytes={0}-{0}", 5 * MIB);
-    let (part, cut) = (
-        s3.begin("GET /blocks/large", &[("range", &range)], 0),
-        s3.call("GET /blocks/large").is(200),
-    );
+    let part = s3.begin("GET /blocks/large", &[("range", &range)], 0);
+    let cut = s3.call("GET /blocks/large").is(200);
     Reply::read(&part).fails(503, "SlowDown");
     assert_eq!(cut.header("content-length"), content.len().to_string());
     assert!(cut.body.len() <= 4 * MIB && content.starts_with(&cut.body));
@@ -164,7 +162,8 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
         "node", "token", "create", "--role", "gateway", "--name", "edge",
     ]);
     assert_eq!(cluster.json(&["node", "token", "ls"])[0]["role"], "gateway");
-    let (home, address) = (cluster.path("edge"), wmall_runtime::ports::free().unwrap());
+    let home = cluster.path("edge");
+    let address = wmall_runtime::ports::free().unwrap();
     let init = [
         "gateway",
         "init",
@@ -179,11 +178,9 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
             .stderr
             .contains("--allow-plain-http")
     );
-    let (listen, certificate, key) = (
-        address.to_string(),
-        cluster.path("tls.pem"),
-        cluster.path("tls.key"),
-    );
+    let listen = address.to_string();
+    let certificate = cluster.path("tls.pem");
+    let key = cluster.path("tls.key");
     let joined = wmall(
         &[
             &init[..],

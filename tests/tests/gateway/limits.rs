@@ -113,13 +113,11 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
     let content = bytes(1, 40 * MIB);
     s3.put("/blocks/large", &content);
     // More copies than fit in the budget take turns.
-    let (upload, source) = (
-        s3.begin_multipart("/blocks/copy"),
-        [
-            ("x-amz-copy-source", "blocks/large"),
-            ("x-amz-copy-source-range", "bytes=0-9"),
-        ],
-    );
+    let upload = s3.begin_multipart("/blocks/copy");
+    let source = [
+        ("x-amz-copy-source", "blocks/large"),
+        ("x-amz-copy-source-range", "bytes=0-9"),
+    ];
     let copies: Vec<_> = (1..=12)
         .map(|n| s3.begin(&format!("PUT {upload}&partNumber={n}"), &source, 0))
         .collect();

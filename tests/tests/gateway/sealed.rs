@@ -34,11 +34,10 @@ fn fails_as(config: &str, command: &str) -> String {
 #[ignore = "test-all"]
 fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let (owner, content) = (cluster.config(), marked(1, 9 * MIB));
-    let (file, small) = (
-        cluster.write("large", &content),
-        cluster.write("small", CANARY.as_bytes()),
-    );
+    let owner = cluster.config();
+    let content = marked(1, 9 * MIB);
+    let file = cluster.write("large", &content);
+    let small = cluster.write("small", CANARY.as_bytes());
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
     let cid = cluster.put(&file, &["orders/large"]);
     let again = cluster.json(&["put", &file, "orders/again"]);
@@ -73,7 +72,8 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     cluster.run(&["seal", "add", "orders", reader.trim()]);
     assert!(run_as(&bob, "get orders/large -O -") == content);
     assert!(fails_as(&bob, "seal rotate orders").contains("only the owner"));
-    let (before, copy) = (cluster.put(&small, &["orders/small"]), cluster.path("copy"));
+    let before = cluster.put(&small, &["orders/small"]);
+    let copy = cluster.path("copy");
     cluster.run(&["seal", "rm", "orders", reader.trim()]);
     assert_ne!(
         cluster.put(&small, &["orders/small"]),
@@ -112,15 +112,11 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
 #[ignore = "test-all"]
 fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
-    let (other, file) = (
-        cluster.user("admin", "other", &[]),
-        cluster.write("file", CANARY.as_bytes()),
-    );
+    let other = cluster.user("admin", "other", &[]);
+    let file = cluster.write("file", CANARY.as_bytes());
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
-    let (own, cid) = (
-        cluster.run(&["seal", "key"]),
-        cluster.put(&file, &["orders/file"]),
-    );
+    let own = cluster.run(&["seal", "key"]);
+    let cid = cluster.put(&file, &["orders/file"]);
     for command in ["rm orders/file", "bucket rm orders --purge"] {
         run_as(&other, command);
     }
@@ -180,10 +176,8 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
         )
     };
     wait_until("the gateway has the key", LONG, || put().status == 200);
-    let (etag, read) = (
-        put().header("etag").to_string(),
-        s3.call("GET /orders/small").is(200),
-    );
+    let etag = put().header("etag").to_string();
+    let read = s3.call("GET /orders/small").is(200);
     assert_eq!(
         (
             read.text().as_str(),
@@ -193,10 +187,8 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
         (CANARY, CANARY, etag.as_str())
     );
 
-    let (parts, upload) = (
-        [marked(1, 5 * MIB), marked(2, 70_000)],
-        s3.begin_multipart("/orders/large"),
-    );
+    let parts = [marked(1, 5 * MIB), marked(2, 70_000)];
+    let upload = s3.begin_multipart("/orders/large");
     let send = |(part, number): (&Vec<u8>, u8)| {
         s3.put(&format!("{upload}&partNumber={number}"), part)
             .is(200)

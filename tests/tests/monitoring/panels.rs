@@ -42,7 +42,8 @@ fn stat_panels_show_the_present_and_treat_no_data_as_a_fault() {
         .iter()
         .filter(|panel| panel["type"] != "timeseries")
     {
-        let (title, defaults) = (&panel["title"], &panel["fieldConfig"]["defaults"]);
+        let title = &panel["title"];
+        let defaults = &panel["fieldConfig"]["defaults"];
         assert!(
             panel["targets"]
                 .as_array()

@@ -122,10 +122,8 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         &variables,
         &["--metadata", "1", "--data", "3", "--validators", "4"],
     );
-    let (config, file) = (
-        cluster.config(),
-        cluster.write("traced", &wmall_tests::bytes(1, 100_000)),
-    );
+    let config = cluster.config();
+    let file = cluster.write("traced", &wmall_tests::bytes(1, 100_000));
     let put = |endpoint: &str| {
         let mut command = Command::new(wmall_tests::binary());
         command.args(["--config", &config, "put", "--ack", "all", &file]);
@@ -279,10 +277,8 @@ fn metrics_can_be_closed_by_tls_and_a_token(cluster: &Cluster) {
             "token".into(),
             cluster.write("ops.token", TOKEN.as_bytes()).into(),
         );
-        let (tls, key) = (
-            wmall_tests::section(ops, "tls"),
-            certified.signing_key.serialize_pem(),
-        );
+        let tls = wmall_tests::section(ops, "tls");
+        let key = certified.signing_key.serialize_pem();
         tls.insert("certificate".into(), certificate.as_str().into());
         tls.insert(
             "key".into(),

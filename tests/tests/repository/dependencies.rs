@@ -360,7 +360,8 @@ fn names(metadata: &Value) -> BTreeMap<String, String> {
 #[test]
 fn imports_go_downward_only() {
     let metadata = metadata();
-    let (names, dependencies) = (names(&metadata), normal_dependencies(&metadata));
+    let names = names(&metadata);
+    let dependencies = normal_dependencies(&metadata);
     let table: BTreeMap<&str, &[&str]> = EDGES.iter().copied().collect();
     for member in metadata["workspace_members"].as_array().unwrap() {
         let id = member.as_str().unwrap();
@@ -391,14 +392,16 @@ fn imports_go_downward_only() {
 #[test]
 fn pure_crates_see_nothing_impure() {
     let metadata = metadata();
-    let (names, dependencies) = (names(&metadata), normal_dependencies(&metadata));
+    let names = names(&metadata);
+    let dependencies = normal_dependencies(&metadata);
     for pure in PURE {
         let start = names
             .iter()
             .find(|(_, n)| n == pure)
             .map(|(id, _)| id.clone())
             .unwrap();
-        let (mut seen, mut todo) = (BTreeSet::new(), vec![start]);
+        let mut seen = BTreeSet::new();
+        let mut todo = vec![start];
         while let Some(id) = todo.pop() {
             // That library draws random numbers to make proofs, which execution never does.
             if seen.insert(id.clone()) && names[&id] != "zkryptium" {
@@ -494,10 +497,8 @@ fn the_sdk_builds_no_server_code() {
 fn no_modules_import_each_other() {
     let metadata = metadata();
     for package in metadata["packages"].as_array().unwrap() {
-        let (name, manifest) = (
-            package["name"].as_str().unwrap(),
-            package["manifest_path"].as_str().unwrap(),
-        );
+        let name = package["name"].as_str().unwrap();
+        let manifest = package["manifest_path"].as_str().unwrap();
         // Test-only packages are exempt.
         if !name.starts_with("wmall-")
             || ["wmall-tests", "wmall-benches", "wmall-rbft-sim"].contains(&name)

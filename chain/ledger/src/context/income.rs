@@ -20,7 +20,8 @@ impl Context<'_, '_> {
         self.step(|this| {
             this.is_active(Rule::Dividends) && supply == 0 && this.state.get(&STREAM, &()).is_none()
         })?;
-        let (module, idle) = (self.module, idle.iter().map(AccountId::prefix).collect());
+        let module = self.module;
+        let idle = idle.iter().map(AccountId::prefix).collect();
         let stream = Stream {
             module,
             asset,
@@ -51,7 +52,8 @@ impl Context<'_, '_> {
     /// [`Fault::Forbidden`] unless the module has opened the stream.
     pub fn fund_stream(&mut self, units: u64, until: Time) -> Result<(), Fault> {
         let mut stream = self.stream(|this, stream| stream.module == this.module)?;
-        (stream.pending, stream.until_ms) = (stream.pending.saturating_add(units), until.0);
+        stream.pending = stream.pending.saturating_add(units);
+        stream.until_ms = until.0;
         self.state.put(&STREAM, &(), &stream);
         Ok(())
     }

@@ -317,7 +317,9 @@ impl Context<'_, '_> {
         self.serve = may_nest.then_some(serve);
         let served = serve(caller, request, self);
         self.may_nest = may_nest;
-        (self.serve, self.module, self.pots) = (Some(serve), caller, pots);
+        self.serve = Some(serve);
+        self.module = caller;
+        self.pots = pots;
         self.failed_call = self.failed_call.or(served.err());
         served
     }

@@ -128,11 +128,10 @@ impl<'a> Nodes<'a> {
             return TERMINATOR;
         };
         let zeros = leaves.partition_point(|leaf| !bit(leaf.leaf.0, end));
-        let (middle, next) = (range.start.saturating_add(zeros), end.saturating_add(1));
-        let (left, right) = (
-            self.above(next, range.start..middle),
-            self.above(next, middle..range.end),
-        );
+        let middle = range.start.saturating_add(zeros);
+        let next = end.saturating_add(1);
+        let left = self.above(next, range.start..middle);
+        let right = self.above(next, middle..range.end);
         let node = Hasher::hash_internal(&InternalData { left, right });
         (depth..end).rev().fold(node, |node, at| {
             let (left, right) = if bit(first, at) {

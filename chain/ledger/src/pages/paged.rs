@@ -19,7 +19,8 @@ pub struct PagedState<'a>(pub &'a dyn Pages);
 
 impl State for PagedState<'_> {
     fn get(&self, key: &Key) -> Result<Option<Vec<u8>>, StateError> {
-        let (mut id, mut count) = (PageId::ROOT, 0);
+        let mut id = PageId::ROOT;
+        let mut count = 0;
         loop {
             match Page::read(&self.page(&id, count)?).map_err(damaged)? {
                 Page::Inner(below) => {
@@ -106,7 +107,9 @@ impl PagedState<'_> {
         bits: usize,
         goes_on: impl Fn(u64) -> bool,
     ) -> Result<(Vec<Node>, Vec<(Key, Vec<u8>)>), StateError> {
-        let (mut id, mut count, mut beside) = (PageId::ROOT, 0, Vec::new());
+        let mut id = PageId::ROOT;
+        let mut count = 0;
+        let mut beside = Vec::new();
         loop {
             let below = match Page::read(&self.page(&id, count)?).map_err(damaged)? {
                 Page::Inner(below) => below,
@@ -222,12 +225,14 @@ impl PagedState<'_> {
 
 /// Returns the range of keys that share their first `bits` bits with `key`.
 fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
-    let (mut first, mut last) = (*key, *key);
+    let mut first = *key;
+    let mut last = *key;
     for (at, (first, last)) in first.iter_mut().zip(&mut last).enumerate() {
         let free = 255u8
             .checked_shr(bits.saturating_sub(at.saturating_mul(8)) as u32)
             .unwrap_or(0);
-        (*first, *last) = (*first & !free, *last | free);
+        *first = *first & !free;
+        *last = *last | free;
     }
     first..=last
 }

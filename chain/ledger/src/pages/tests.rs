@@ -160,7 +160,8 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
             .collect(),
     );
     let state = PagedState(&both.pages);
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     loop {
         let part = state.holdings(&ids[1], after, 33).unwrap();
         let Some(last) = part.last() else { break };
@@ -175,7 +176,8 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
 #[test]
 fn updated_page_caches_the_same_nodes_as_a_new_one() {
     let key = |n: u8| -> Key { std::array::from_fn(|at| if at < 16 { n / 2 * 16 } else { n }) };
-    let (mut changed, mut new) = (Both::default(), Both::default());
+    let mut changed = Both::default();
+    let mut new = Both::default();
     changed.write(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());
     changed.write(&[(key(3), Some(vec![2])), (key(9), None)].into());
     new.write(
@@ -201,9 +203,11 @@ fn pages_of_an_account_prove_every_holding_exactly_once() {
         };
         both.write(&(0..assets).map(entry).collect());
     }
-    let (state, root) = (PagedState(&both.pages), state_root(&both.plain));
+    let state = PagedState(&both.pages);
+    let root = state_root(&both.plain);
     for (id, expected) in ids.iter().zip([1, 700, 0]) {
-        let (mut assets, mut from) = (Vec::new(), None);
+        let mut assets = Vec::new();
+        let mut from = None;
         loop {
             let proof = state.prove_page(id, from.as_ref(), 50).unwrap();
             let page = proof.verify_page(&root, id, from.as_ref()).unwrap();

@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::*;
 
 fn credential((secret, request): &(HolderSecret, Vec<u8>), week: &str) -> Credential {
-    let (issuer, header) = (IssuerKey::of_seed(&[1; 32]).unwrap(), b"header".to_vec());
+    let issuer = IssuerKey::of_seed(&[1; 32]).unwrap();
+    let header = b"header".to_vec();
     let messages = vec![week.into(), b"gold".to_vec(), b"north".to_vec()];
     let signature = issuer.sign(request, &header, &messages).unwrap();
     Credential {
@@ -194,14 +195,10 @@ fn the_drafts_vectors_pass() {
                 .filter_map(|at| Some((at, hex(vector[name].get(at.to_string())?))))
                 .unzip()
         };
-        let (signed, committed) = (
-            revealed("revealedMessages"),
-            revealed("revealedCommittedMessages"),
-        );
-        let (count, secrets) = (
-            vector["L"].as_u64().unwrap() as usize,
-            vector["nym_secrets"].as_array().unwrap().len(),
-        );
+        let signed = revealed("revealedMessages");
+        let committed = revealed("revealedCommittedMessages");
+        let count = vector["L"].as_u64().unwrap() as usize;
+        let secrets = vector["nym_secrets"].as_array().unwrap().len();
         let verified = PoKSignature::<Suite>::from_bytes(&proof)
             .unwrap()
             .proof_verify_with_nym(

@@ -91,8 +91,8 @@ impl AnswerHandler<'_> {
 
     fn entry(&self, sequence: Sequence) -> Option<PqcEntry> {
         if let Some(committed) = self.member.durable().committed.get(&sequence) {
-            let (proposal, certificate) =
-                (committed.proposal.clone(), committed.certificate.clone());
+            let proposal = committed.proposal.clone();
+            let certificate = committed.certificate.clone();
             return Some(PqcEntry {
                 proposal,
                 committed: Some(certificate),

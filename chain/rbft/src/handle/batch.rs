@@ -166,7 +166,8 @@ impl BatchHandler<'_> {
                 .forward
                 .set(now.plus(self.member.config().resend_ms));
         }
-        let (enough, active) = (self.member.quorum(), self.present.is_active());
+        let enough = self.member.quorum();
+        let active = self.present.is_active();
         let is_blamed = |(digest, passed_over): &(Digest, bool)| {
             *passed_over && active && self.batches.reports(digest) >= enough
         };
@@ -328,11 +329,9 @@ impl BatchHandler<'_> {
     /// On the new primary, returns the prepared proposals in the `ViewChange` messages for its view. The new
     /// view may have to propose them again.
     fn reproposal_candidates(&self) -> impl Iterator<Item = &Proposal> {
-        let (begins, view, low) = (
-            self.is_pending_primary(),
-            self.member.view(),
-            self.member.stable(),
-        );
+        let begins = self.is_pending_primary();
+        let view = self.member.view();
+        let low = self.member.stable();
         let wishes = self
             .present
             .changes()

@@ -65,7 +65,8 @@ impl ProposeHandler<'_> {
             if batches.is_empty() && !self.wants_empty_block() {
                 return;
             }
-            let (epoch, time_ms) = (self.member.epoch(), self.member.now().0);
+            let epoch = self.member.epoch();
+            let time_ms = self.member.now().0;
             let proposal = Proposal {
                 epoch,
                 sequence,

@@ -43,7 +43,8 @@ impl RecoveryHandler<'_> {
     /// Broadcasts `Negotiate`, which asks for the `NewView` of any view that this replica has not entered
     /// yet.
     fn send_negotiate(&mut self, nonce: Nonce) {
-        let (epoch, own) = (self.member.epoch(), self.member.view());
+        let epoch = self.member.epoch();
+        let own = self.member.view();
         let view = if self.is_active { own.next() } else { own };
         self.member
             .send(To::All, Message::Negotiate { nonce, epoch, view });
@@ -111,7 +112,8 @@ impl RecoveryHandler<'_> {
         epoch: Epoch,
         new_view: Option<NewView>,
     ) -> Option<NewView> {
-        let (own, quorum) = (self.member.epoch(), self.member.quorum());
+        let own = self.member.epoch();
+        let quorum = self.member.quorum();
         let unchecked = injected!(self.member, NonceNotChecked);
         // A `NewView` carries its own proof, so one response is enough. A replica that missed it would still
         // follow the chain, but could not vote.
@@ -194,10 +196,8 @@ impl RecoveryHandler<'_> {
     /// Runs the last step of recovery: requests proposals and votes from the next block up to the high water
     /// mark.
     pub(crate) fn fetch(&mut self) {
-        let (from, to) = (
-            self.execution.handed_out().next(),
-            self.member.high_water_mark(),
-        );
+        let from = self.execution.handed_out().next();
+        let to = self.member.high_water_mark();
         if from <= to {
             self.member.send(To::All, Message::FetchPqc { from, to });
         }

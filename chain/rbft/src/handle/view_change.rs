@@ -53,7 +53,8 @@ impl ViewHandler<'_> {
         let Some(seat) = self.member.seat().filter(|_| self.may_vote) else {
             return false;
         };
-        let (epoch, view) = (self.member.epoch(), self.member.view());
+        let epoch = self.member.epoch();
+        let view = self.member.view();
         let durable = self.member.durable();
         let above = durable.prepared.range(self.member.stable().next()..);
         let own = above
@@ -170,7 +171,8 @@ impl ViewHandler<'_> {
     /// Decides whether to join a view change that fewer than F + 1 validators have been requesting for a long
     /// time. Each time it does, the next wait is longer.
     pub(crate) fn joins_minority(&mut self) -> bool {
-        let (config, now) = (self.member.config(), self.member.now());
+        let config = self.member.config();
+        let now = self.member.now();
         let follows = self.may_vote && self.present.has_patience_ended(config, now);
         if follows {
             self.present.record_minority_join(config, now);
@@ -224,7 +226,8 @@ impl ViewHandler<'_> {
     /// Any quorum includes every committed proposal. A faulty replica may prove a prepared proposal whose
     /// batches no correct replica has, and a view that started with it would stall.
     fn choose_view_changes(&self) -> Option<Vec<ViewChange>> {
-        let (view, quorum) = (self.member.view(), self.member.quorum());
+        let view = self.member.view();
+        let quorum = self.member.quorum();
         let mut wishes: Vec<&ViewChange> = self
             .present
             .changes()

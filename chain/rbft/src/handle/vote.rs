@@ -54,7 +54,8 @@ impl VoteRules<'_> {
     }
 
     fn may_prepare(&self, sequence: Sequence) -> Option<(Digest, Proposal)> {
-        let (seat, VoteContext { floor, high, .. }) = (self.own_seat()?, self.context);
+        let seat = self.own_seat()?;
+        let VoteContext { floor, high, .. } = self.context;
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
         let committed = &self.member.durable().committed;
@@ -108,7 +109,8 @@ impl VoteRules<'_> {
 
     /// Builds a certificate for `digest` if a quorum has voted for it.
     fn certify(&self, digest: Digest, votes: &BTreeMap<Seat, SignedVote>) -> Option<Certificate> {
-        let (wanted, size) = (self.member.quorum(), self.member.durable().set.size());
+        let wanted = self.member.quorum();
+        let size = self.member.durable().set.size();
         let of_it = || votes.values().filter(|v| v.vote.digest == digest);
         // Fast path: this runs for every vote, and most votes do not complete a quorum.
         if of_it().count() + usize::from(injected!(self.member, DuplicateSigners)) < wanted {

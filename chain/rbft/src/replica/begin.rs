@@ -78,7 +78,8 @@ impl Rbft {
     /// Enters the view of a `NewView`. The proposals derived from its `ViewChange` messages serve as
     /// pre-prepares.
     pub(super) fn enter(&mut self, new_view: NewView) {
-        let (epoch, base) = (self.epoch(), self.member.durable().base);
+        let epoch = self.epoch();
+        let base = self.member.durable().base;
         let mut outcome = NewViewPlan::of(epoch, base, &new_view.changes);
         if injected!(self.member, NewViewFromLowerView) {
             outcome = NewViewPlan::of_the_lowest(epoch, base, &new_view.changes);

@@ -234,7 +234,8 @@ impl Rbft {
     /// Returns when an idle primary should propose an empty block, or `None` if none is needed or it is
     /// already due.
     fn idle_deadline(&self) -> Option<Time> {
-        let (member, executed) = (&self.member, self.execution.executed());
+        let member = &self.member;
+        let executed = self.execution.executed();
         let proposes = self.present.is_active() && member.is_primary() && self.takes_part();
         let short = self
             .agenda
@@ -256,7 +257,8 @@ impl Rbft {
     /// Applies the chain parameters of a new epoch. `checkpoint_interval` never changes.
     pub fn set_parameters(&mut self, max_batches: usize, archive_bound: u64) {
         let config = self.member.config_mut();
-        (config.max_batches, config.archive_bound) = (max_batches, archive_bound);
+        config.max_batches = max_batches;
+        config.archive_bound = archive_bound;
     }
 
     /// Takes a checkpoint at a block between two boundaries, so that an idle chain needs no empty blocks to reach the

@@ -45,7 +45,8 @@ impl Rbft {
         change: Option<SetChange>,
         done: &[Digest],
     ) {
-        let (sequence, digest) = (certificate.vote.sequence, certificate.vote.digest);
+        let sequence = certificate.vote.sequence;
+        let digest = certificate.vote.digest;
         if sequence <= self.execution.executed() || certificate.vote.epoch != self.epoch() {
             return self.recovery.on_reached(sequence);
         }
@@ -120,7 +121,8 @@ impl Rbft {
     }
 
     fn make_stable(&mut self, certificate: Certificate) {
-        let (sequence, theirs) = (certificate.vote.sequence, certificate.vote.digest);
+        let sequence = certificate.vote.sequence;
+        let theirs = certificate.vote.digest;
         if sequence <= self.stable() {
             return;
         }

@@ -55,8 +55,11 @@ pub(crate) struct BatchEntry {
 impl BatchEntry {
     /// Creates the entry for a batch that is not yet on disk.
     pub(crate) fn new(account: Account, turn: u64) -> Self {
-        let (waiting, never) = (Waiting::Fresh, Time(u64::MAX));
-        let (stored, free, done) = (false, false, None);
+        let waiting = Waiting::Fresh;
+        let never = Time(u64::MAX);
+        let stored = false;
+        let free = false;
+        let done = None;
         Self {
             account,
             turn,

@@ -47,8 +47,11 @@ pub(crate) struct Batches {
 impl Batches {
     /// Creates an empty table. `enough` validators must report having a batch before it may be proposed.
     pub(crate) fn new(enough: usize) -> Self {
-        let (held, tables, turns) = (BTreeMap::new(), Tables::default(), 0);
-        let (reports, late) = (Reports::default(), BTreeMap::new());
+        let held = BTreeMap::new();
+        let tables = Tables::default();
+        let turns = 0;
+        let reports = Reports::default();
+        let late = BTreeMap::new();
         Self {
             held,
             tables,
@@ -70,7 +73,10 @@ impl Batches {
             if held.account == Account::Lent && held.done.is_none() && !full {
                 self.turns += 1;
                 let turn = self.turns;
-                self.change(&digest, |held| (held.account, held.turn) = (account, turn));
+                self.change(&digest, |held| {
+                    held.account = account;
+                    held.turn = turn;
+                });
             }
             return Offered::Known;
         }
@@ -120,7 +126,9 @@ impl Batches {
     /// held.
     pub(crate) fn stored(&mut self, digest: &Digest, now: Time, deadline: Time) -> Option<Account> {
         self.change(digest, |held| {
-            (held.stored, held.since, held.deadline) = (true, now, deadline)
+            held.stored = true;
+            held.since = now;
+            held.deadline = deadline;
         });
         let account = self.held.get(digest)?.account;
         // The batch may have arrived after its block was committed.
@@ -291,7 +299,8 @@ impl Batches {
     /// other batches arrive.
     pub(crate) fn next_fetch_round(&mut self) -> (u32, usize) {
         let before = (self.tries, self.rounds);
-        (self.tries, self.rounds) = (self.tries.saturating_add(1), self.rounds.wrapping_add(1));
+        self.tries = self.tries.saturating_add(1);
+        self.rounds = self.rounds.wrapping_add(1);
         before
     }
 
@@ -363,7 +372,8 @@ impl Batches {
         let waiting: Vec<Digest> = self.tables.due.values().copied().collect();
         for digest in waiting {
             self.change(&digest, |held| {
-                (held.waiting, held.deadline) = (Waiting::Fresh, deadline)
+                held.waiting = Waiting::Fresh;
+                held.deadline = deadline;
             });
         }
     }

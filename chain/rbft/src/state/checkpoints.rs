@@ -34,7 +34,8 @@ impl Checkpoints {
     /// Keeps all votes up to `high`. Above it, keeps only each validator's latest vote, which is enough to
     /// detect that this replica is lagging, and returns `None` for an older one.
     pub(crate) fn add(&mut self, vote: SignedVote, high: Option<Sequence>) -> Option<SignedVote> {
-        let (sequence, seat) = (vote.vote.sequence, vote.seat);
+        let sequence = vote.vote.sequence;
+        let seat = vote.seat;
         if let Some(high) = high.filter(|high| sequence > *high) {
             self.votes.retain(|at, votes| {
                 if *at > high && *at < sequence {

@@ -63,7 +63,8 @@ pub(crate) struct Timers {
 impl Timers {
     /// Returns the timers for startup: all expired, except `progress`, which is stopped.
     pub(crate) fn new() -> Self {
-        let (due, progress) = (Timer::DUE, Timer::OFF);
+        let due = Timer::DUE;
+        let progress = Timer::OFF;
         Self {
             resend: due,
             fetch: due,

@@ -49,7 +49,9 @@ impl PresentView {
         } else {
             Phase::Changing { deadline: None }
         };
-        let (failed, wished_away, followed) = (0, None, (0, Time(0)));
+        let failed = 0;
+        let wished_away = None;
+        let followed = (0, Time(0));
         Self {
             phase,
             changes: ViewChanges::new(view),

@@ -7,7 +7,8 @@ use crate::state::batches::{Batches, Offered};
 
 #[test]
 fn a_batch_is_held_on_the_account_of_who_sent_it() {
-    let (a, b) = ([1; 32], [2; 32]);
+    let a = [1; 32];
+    let b = [2; 32];
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
     let offer = |batches: &mut Batches, n, account| batches.offer(digest(n), account, 2);
@@ -37,7 +38,8 @@ fn a_batch_is_held_on_the_account_of_who_sent_it() {
 /// in its account.
 #[test]
 fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
-    let (a, b) = ([1; 32], [2; 32]);
+    let a = [1; 32];
+    let b = [2; 32];
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
     for (n, account) in [(0, a), (1, a), (2, a), (3, b)] {

@@ -8,7 +8,9 @@ use super::*;
 fn a_view_begins_only_with_what_its_primary_has() {
     let key = *set(4).key(Seat(1)).unwrap();
     let batch = Batch::sign(&CHAIN, key, b"hidden".to_vec(), &signer(1));
-    let (epoch, sequence, digest) = (set(4).epoch(), Sequence(1), batch.digest());
+    let epoch = set(4).epoch();
+    let sequence = Sequence(1);
+    let digest = batch.digest();
     let proposal = Proposal {
         epoch,
         sequence,
@@ -20,7 +22,9 @@ fn a_view_begins_only_with_what_its_primary_has() {
         certificate: checkpoint(1),
     };
     let request_view = |seat: u16, prepared: Vec<Prepared>| {
-        let (view, seat, signature) = (View(3), Seat(seat), [0; 64]);
+        let view = View(3);
+        let seat = Seat(seat);
+        let signature = [0; 64];
         ViewChange {
             epoch,
             view,
@@ -90,7 +94,9 @@ fn a_view_has_no_votes_below_where_it_begins() {
     let mut replica = alone(10, Durable::new(set(4)), None);
     replica.recovery.end();
     let request_view = |seat: u16| {
-        let (epoch, view, signature) = (set(4).epoch(), View(1), [0; 64]);
+        let epoch = set(4).epoch();
+        let view = View(1);
+        let signature = [0; 64];
         ViewChange {
             epoch,
             view,
@@ -100,7 +106,9 @@ fn a_view_has_no_votes_below_where_it_begins() {
             signature,
         }
     };
-    let (epoch, view, signature) = (set(4).epoch(), View(1), [0; 64]);
+    let epoch = set(4).epoch();
+    let view = View(1);
+    let signature = [0; 64];
     replica.take_new_view(NewView {
         epoch,
         view,

@@ -185,7 +185,8 @@ pub(crate) fn count_today(
     limit: u64,
 ) -> bool {
     if *day != now_ms / DAY_MS {
-        (*day, *used) = (now_ms / DAY_MS, 0);
+        *day = now_ms / DAY_MS;
+        *used = 0;
     }
     used.checked_add(units)
         .filter(|total| *total <= limit)

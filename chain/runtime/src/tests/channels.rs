@@ -174,7 +174,10 @@ fn retired_validators_are_no_longer_trusted() {
         )
     };
     let new = endorsed(
-        &|new| (new.epoch, new.validators) = (Epoch(1), next.map(public).into()),
+        &|new| {
+            new.epoch = Epoch(1);
+            new.validators = next.map(public).into();
+        },
         &next,
     );
     let follow = |end: &Snapshot| {

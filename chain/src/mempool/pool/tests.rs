@@ -163,7 +163,8 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
 #[test]
 fn one_token_may_use_half_of_the_pool() {
     let mut pool = Pool::new(4);
-    let (shop, wallet) = (Source(Some("shop".into())), Source(Some("wallet".into())));
+    let shop = Source(Some("shop".into()));
+    let wallet = Source(Some("wallet".into()));
     (0..2).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &shop).unwrap()));
     assert_eq!(pool.add(transaction(2, 0), 0, &shop), Err(Refused::TooMany));
     (2..4).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &wallet).unwrap()));
@@ -192,7 +193,8 @@ fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
 /// Blocks included a lane's batches out of order. That is not a nonce gap, so nothing may be evicted.
 #[test]
 fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
-    let (mut pool, lane) = (Pool::new(1), (AccountId([1; 32]), 0));
+    let mut pool = Pool::new(1);
+    let lane = (AccountId([1; 32]), 0);
     for nonce in 0..3 {
         add(&mut pool, transaction(1, nonce), 0).unwrap();
         assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
@@ -208,7 +210,8 @@ fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
 
 #[test]
 fn transactions_after_a_lost_relayed_one_can_be_evicted() {
-    let (mut pool, lane) = (Pool::new(1), (AccountId([1; 32]), 0));
+    let mut pool = Pool::new(1);
+    let lane = (AccountId([1; 32]), 0);
     for nonce in 0..2 {
         add(&mut pool, transaction(1, nonce), 0).unwrap();
         assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
@@ -222,7 +225,9 @@ fn transactions_after_a_lost_relayed_one_can_be_evicted() {
 #[test]
 fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
     use wmall_chain_runtime::shielded::{Act, Move, Output};
-    let (owner, asset, none) = (AccountId([1; 32]), wmall_ledger::AssetId(0), Vec::new);
+    let owner = AccountId([1; 32]);
+    let asset = wmall_ledger::AssetId(0);
+    let none = Vec::new;
     let outputs = vec![
         Output {
             owner,
@@ -232,7 +237,8 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
         };
         4
     ];
-    let (spend, reference) = (Vec::new(), String::new());
+    let spend = Vec::new();
+    let reference = String::new();
     let action = Move {
         asset,
         spend,
@@ -244,7 +250,8 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
         reference,
         proof: none(),
     };
-    let (mut pool, body) = (Pool::new(100), Act::Move(action).body());
+    let mut pool = Pool::new(100);
+    let body = Act::Move(action).body();
     for (sender, nonce) in (0..40).map(|nonce| (1, nonce)).chain([(3, 0)]) {
         let mut proven = transaction(sender, nonce);
         proven.unsigned.body = body.clone();

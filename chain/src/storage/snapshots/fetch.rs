@@ -107,7 +107,8 @@ impl Fetching {
         let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else {
             return Ok(());
         };
-        let (snapshots, snapshot) = (self.snapshots.clone(), self.snapshot.clone());
+        let snapshots = self.snapshots.clone();
+        let snapshot = self.snapshot.clone();
         run_blocking(move || {
             let kept = keep(&snapshots, (&snapshot, number), &next);
             let _ = fs::remove_file(&next.path);

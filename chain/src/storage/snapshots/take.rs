@@ -79,7 +79,8 @@ fn take_parts(
         })
     };
     std::thread::scope(|scope| {
-        let (mut parts, mut keeping) = (Vec::new(), None);
+        let mut parts = Vec::new();
+        let mut keeping = None;
         let mut finish = |part: CutPart| {
             let keep = &keep;
             parts.extend(keeping.take().map(ended).transpose()?);

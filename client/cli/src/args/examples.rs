@@ -267,7 +267,8 @@ mod tests {
     /// Asserts that a command line parses, after replacing its placeholders with valid values. Shell
     /// redirections and comments are ignored.
     fn assert_parses(line: &str) {
-        let (ids, token) = ("0".repeat(64), token());
+        let ids = "0".repeat(64);
+        let token = token();
         let value = |word: &str| match word {
             "$READER" => wmall_client::ReaderKey::generate().id().to_string(),
             "$CID" | "$ACCOUNT" | "$ID" | "$TX" | "$KEY" | "ACCOUNT" | "KEY" => ids.clone(),

@@ -171,15 +171,13 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
     let failed = |error: std::io::Error| {
         Failure::local(format!("cannot serve the explorer at {listen}"), &error)
     };
-    let (options, stop) = (
-        ExplorerOptions {
-            listen,
-            tls,
-            url,
-            auditors,
-        },
-        shutdown(exit_with_parent)?,
-    );
+    let options = ExplorerOptions {
+        listen,
+        tls,
+        url,
+        auditors,
+    };
+    let stop = shutdown(exit_with_parent)?;
     let explorer = Explorer::bind(context.chain()?, store(context).await?, options)
         .await
         .map_err(failed)?;
@@ -221,16 +219,14 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
         address_secret.map_err(|error| Failure::local("cannot load the address secret", &error))?;
     let cart_directory = context.config_file()?.with_file_name("");
     let failed = |error: std::io::Error| Failure::local("cannot serve the wallet", &error);
-    let (options, stop) = (
-        WalletOptions {
-            port: port.unwrap_or(0),
-            key,
-            member_secret,
-            address_secret,
-            cart_directory,
-        },
-        shutdown(false)?,
-    );
+    let options = WalletOptions {
+        port: port.unwrap_or(0),
+        key,
+        member_secret,
+        address_secret,
+        cart_directory,
+    };
+    let stop = shutdown(false)?;
     let wallet = Wallet::bind(context.chain()?, store(context).await?, options)
         .await
         .map_err(failed)?;

@@ -35,15 +35,15 @@ pub(crate) async fn balances(
     account: AccountId,
     query: &Params,
 ) -> Result<Balances> {
-    let (view, names, path) = (
-        visit
-            .rpc
-            .account(account.into(), query.optional("after")?)
-            .await?,
-        &visit.names,
-        account_path(&account),
-    );
-    let (mut rows, mut total, mut assets) = (Vec::new(), 0u64, Vec::new());
+    let view = visit
+        .rpc
+        .account(account.into(), query.optional("after")?)
+        .await?;
+    let names = &visit.names;
+    let path = account_path(&account);
+    let mut rows = Vec::new();
+    let mut total = 0u64;
+    let mut assets = Vec::new();
     for (at, holding) in view.holdings.iter().enumerate() {
         let asset = AssetId(holding.asset);
         let worth = match names.program_of(asset).filter(|_| at < BALANCES) {
@@ -129,10 +129,8 @@ pub(super) async fn page(
     query: &Params,
 ) -> Result<Document> {
     visit.require(Audience::Account(account))?;
-    let (balances, path) = (
-        balances(visit, account, query).await?,
-        account_path(&account),
-    );
+    let balances = balances(visit, account, query).await?;
+    let path = account_path(&account);
     let (table, next) = history::table(
         visit,
         account,

@@ -115,7 +115,8 @@ impl Market {
 }
 
 pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let (names, mut rows) = (&visit.names, Vec::new());
+    let names = &visit.names;
+    let mut rows = Vec::new();
     let (assets, links) = paged(names.assets.values(), "/assets", query)?;
     for asset in assets {
         let market = match names.program_of(asset.id) {
@@ -181,10 +182,8 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     let points = prices
         .iter()
         .map(|(from_ms, price, _)| (*from_ms, *price as f64 / 10f64.powi(PRICE_DECIMALS.into())));
-    let (series, span_ms) = (
-        vec![(word("rate"), points.collect())],
-        (first.0, end + (end - first.0) / 10),
-    );
+    let series = vec![(word("rate"), points.collect())];
+    let span_ms = (first.0, end + (end - first.0) / 10);
     let rows = prices
         .iter()
         .rev()
@@ -239,7 +238,8 @@ pub(super) fn basket(visit: &Visit<'_>) -> Block {
         .iter()
         .flat_map(|backing| &backing.basket)
         .map(|valued| {
-            let (listing, names) = (valued.listing, &visit.names);
+            let listing = valued.listing;
+            let names = &visit.names;
             [
                 names.asset_cell(listing.asset),
                 if valued.value < listing.minted {
@@ -276,8 +276,10 @@ pub(super) fn find<'a>(visit: &'a Visit<'_>, name: &str) -> Result<&'a Asset> {
 }
 
 pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
-    let (asset, names) = (find(visit, name)?, &visit.names);
-    let (program, key) = (names.program_of(asset.id), names.key(asset.id));
+    let asset = find(visit, name)?;
+    let names = &visit.names;
+    let program = names.program_of(asset.id);
+    let key = names.key(asset.id);
     let mut figures = vec![("supply", names.amount_cell(asset.id, asset.supply))];
     let mut facts = vec![
         (

@@ -231,10 +231,8 @@ pub(super) async fn summaries(
 }
 
 pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
-    let (block, path) = (
-        visit.rpc.block(Some(height)).await?,
-        format!("/blocks/{height}"),
-    );
+    let block = visit.rpc.block(Some(height)).await?;
+    let path = format!("/blocks/{height}");
     let (ids, links) = paged(
         block.transactions.iter().map(|id| TransactionId(id.0)),
         &path,

@@ -64,10 +64,8 @@ fn signed(change: &ChangeView) -> i128 {
 
 /// Returns the first indexed block at or after a time, or the height after the last final block.
 async fn height_at(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
-    let (mut low, mut high) = (
-        visit.status.first_indexed.unwrap_or(1),
-        visit.status.final_height + 1,
-    );
+    let mut low = visit.status.first_indexed.unwrap_or(1);
+    let mut high = visit.status.final_height + 1;
     while low < high {
         let middle = low.midpoint(high);
         if visit.rpc.block(Some(middle)).await?.time_ms < time_ms {
@@ -115,11 +113,9 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
             .map(|(height, index)| PlaceView { height, index })
             .ok_or_else(|| invalid("this link to an older page is invalid"))
     });
-    let (from, to, mut filter) = (
-        day(query, "from")?,
-        day(query, "to")?,
-        ActivityFilter::default(),
-    );
+    let from = day(query, "from")?;
+    let to = day(query, "to")?;
+    let mut filter = ActivityFilter::default();
     if from.zip(to).is_some_and(|(from, to)| from > to) {
         return Err(invalid("the first day is after the last"));
     }
@@ -163,14 +159,12 @@ pub(super) async fn table(
             None,
         ));
     }
-    let (page, names, mut all) = (
-        visit
-            .rpc
-            .activity(Feed::Account(account.into()), filter, rows)
-            .await?,
-        &visit.names,
-        Vec::new(),
-    );
+    let page = visit
+        .rpc
+        .activity(Feed::Account(account.into()), filter, rows)
+        .await?;
+    let names = &visit.names;
+    let mut all = Vec::new();
     for entry in &page.entries {
         let Row {
             receipt, summary, ..
@@ -220,8 +214,10 @@ pub(super) async fn table(
 /// Exports the selected entries, oldest first. An export is complete or fails.
 pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Reply> {
     visit.require(Audience::Account(account))?;
-    let (mut filter, names, mut rows, mut count) =
-        (filter(visit, query).await?, &visit.names, Vec::new(), 0);
+    let mut filter = filter(visit, query).await?;
+    let names = &visit.names;
+    let mut rows = Vec::new();
+    let mut count = 0;
     loop {
         let page = visit
             .rpc
@@ -255,10 +251,8 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
             });
             for change in changes(entry, &filter).into_iter().rev() {
                 let figures = change.map(|change| {
-                    let (asset, sign) = (
-                        AssetId(change.asset),
-                        if signed(&change) < 0 { "-" } else { "" },
-                    );
+                    let asset = AssetId(change.asset);
+                    let sign = if signed(&change) < 0 { "-" } else { "" };
                     let show = |units| show_amount(units, names.decimals(asset));
                     [
                         names.key(asset),

@@ -23,7 +23,8 @@ pub(super) fn paged<T>(
     path: &str,
     query: &Params,
 ) -> Result<(Vec<T>, Block)> {
-    let (skip, count): (usize, _) = (query.optional("skip")?.unwrap_or(0), items.len());
+    let skip: usize = query.optional("skip")?.unwrap_or(0);
+    let count = items.len();
     let link = |key, skip: usize| (key, query.url(path, &[("skip", &skip.to_string())]));
     let previous = (skip > 0).then(|| link("previous", skip.saturating_sub(ROWS)));
     let next = (skip.saturating_add(ROWS) < count).then(|| link("next", skip + ROWS));

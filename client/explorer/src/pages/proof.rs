@@ -116,7 +116,8 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             )
         }
         ["merchants", id, "statements", period] => {
-            let (account, period) = (parsed(id)?, parsed(period)?);
+            let account = parsed(id)?;
+            let period = parsed(period)?;
             merchant::closed(visit, account, period).await?;
             (
                 format!("statement-{period}"),

@@ -32,7 +32,8 @@ fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
 /// A reference counts per sender, so it is looked up for the caller's accounts, or for the address or symbol that
 /// precedes it.
 async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
-    let (names, viewer) = (&visit.names, &visit.viewer);
+    let names = &visit.names;
+    let viewer = &visit.viewer;
     let members = names
         .members
         .keys()
@@ -99,7 +100,8 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         }
         Err(_) => {}
     }
-    let (names, lower) = (&visit.names, text.to_lowercase());
+    let names = &visit.names;
+    let lower = text.to_lowercase();
     let height = text
         .trim_start_matches('#')
         .replace(',', "")

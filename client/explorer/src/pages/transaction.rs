@@ -106,7 +106,8 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     else {
         return unfinished(visit, id).await;
     };
-    let (names, is_whole) = (&visit.names, sight == Sight::Whole);
+    let names = &visit.names;
+    let is_whole = sight == Sight::Whole;
     let (receipt, unsigned) = if is_whole {
         (proof.receipt, unsigned)
     } else {

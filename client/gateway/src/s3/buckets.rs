@@ -16,7 +16,8 @@ pub(super) async fn create_bucket(
     call: &Call,
     request: S3Request<dto::CreateBucketInput>,
 ) -> S3Result<S3Response<dto::CreateBucketOutput>> {
-    let (input, region) = (request.input, &call.gateway.region);
+    let input = request.input;
+    let region = &call.gateway.region;
     let is_public = input
         .acl
         .map_or(Ok(false), |acl| super::write::is_public_acl(acl.as_str()))?;

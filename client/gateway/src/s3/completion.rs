@@ -100,10 +100,8 @@ async fn assemble(
     headers: &http::HeaderMap,
 ) -> S3Result<(FileId, VersionOutcome, Attributes)> {
     let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
-    let (algorithm, full) = (
-        algorithm_of(&stored)?,
-        attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT"),
-    );
+    let algorithm = algorithm_of(&stored)?;
+    let full = attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT");
     let part_sum = |part: &Part| {
         Some((
             BASE64

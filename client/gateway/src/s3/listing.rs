@@ -328,7 +328,8 @@ pub(super) async fn list_multipart_uploads(
         .s3()?;
     let more = more || found.len() > listing.limit as usize;
     found.truncate(listing.limit as usize);
-    let (mut uploads, mut prefixes) = (Vec::new(), Vec::new());
+    let mut uploads = Vec::new();
+    let mut prefixes = Vec::new();
     for Multipart { name, id } in &found {
         match common_prefix(name.as_str(), &listing.prefix, &listing.delimiter)
             .filter(|_| !listing.delimiter.is_empty())

@@ -140,7 +140,8 @@ operations! {
 impl S3Access for Operations {
     /// Runs after the signature is verified, and before an XML body is read.
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result {
-        let (call, operation) = (Call::of(context.extensions_mut())?, context.s3_op().name());
+        let call = Call::of(context.extensions_mut())?;
+        let operation = context.s3_op().name();
         call.sign_in(context.credentials()).await?;
         let bucket = context.s3_path().get_bucket_name().unwrap_or_default();
         if call.session.get().is_none()

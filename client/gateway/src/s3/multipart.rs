@@ -110,10 +110,8 @@ pub(super) async fn create_multipart_upload(
     request: S3Request<dto::CreateMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::CreateMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
-    let (to, mut stored) = (
-        place(&input.bucket, &input.key)?,
-        attributes::from_request(&headers)?,
-    );
+    let to = place(&input.bucket, &input.key)?;
+    let mut stored = attributes::from_request(&headers)?;
     write::admit_object(call, &to, &headers).await?;
     // The completion reads the tags and the lock from these.
     stored.headers.extend(
@@ -145,8 +143,8 @@ pub(super) async fn create_multipart_upload(
             (ALGORITHM.into(), algorithm.into()),
             (KIND.into(), kind.into()),
         ]);
-        (output.checksum_algorithm, output.checksum_type) =
-            (input.checksum_algorithm, Some(kind.to_string().into()));
+        output.checksum_algorithm = input.checksum_algorithm;
+        output.checksum_type = Some(kind.to_string().into());
     }
     output.upload_id = Some(
         call.client()
@@ -276,10 +274,8 @@ pub(super) async fn list_parts(
     request: S3Request<dto::ListPartsInput>,
 ) -> S3Result<S3Response<dto::ListPartsOutput>> {
     let input = request.input;
-    let (after, limit) = (
-        input.part_number_marker.unwrap_or(0).max(0),
-        input.max_parts.unwrap_or(1000).clamp(1, 1000),
-    );
+    let after = input.part_number_marker.unwrap_or(0).max(0);
+    let limit = input.max_parts.unwrap_or(1000).clamp(1, 1000);
     let (_, parts, more) = Upload::of(&input.bucket, &input.key, &input.upload_id)?
         .parts(call, after as u32, limit as u32)
         .await?;

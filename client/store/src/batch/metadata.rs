@@ -75,7 +75,8 @@ impl ClientInner {
         if let Joined::Done(result) = joined {
             return result;
         }
-        let (bucket, name) = (bucket.clone(), name.clone());
+        let bucket = bucket.clone();
+        let name = name.clone();
         // Release 0.1.0 does not know the query for attributes.
         let query = if with_attributes || self.acting_for.is_some() {
             Query::Described(bucket, name)

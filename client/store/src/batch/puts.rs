@@ -112,7 +112,8 @@ fn by_primary(endpoint: &Endpoint, mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
 
 /// Sends a group to its primary, and records which nodes and disks failed.
 async fn send_group(store: &ClientInner, group: Vec<Placed>) {
-    let (begun, started) = (store.running.now(), Instant::now());
+    let begun = store.running.now();
+    let started = Instant::now();
     let answer = call(store, &group).await;
     // Do not blame a node if this process was suspended during the call.
     let blame = store.running.stopped_since(begun).is_none();

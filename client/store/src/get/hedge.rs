@@ -258,7 +258,8 @@ impl ClientInner {
     }
 
     pub(crate) fn request_piece_check(&self, slot: &SlotTarget, wanted: &Wanted) {
-        let (endpoint, target) = (self.endpoint.clone(), slot.target.clone());
+        let endpoint = self.endpoint.clone();
+        let target = slot.target.clone();
         let &Wanted {
             pool,
             chunk,

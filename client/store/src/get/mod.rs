@@ -323,7 +323,8 @@ fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
         return VecDeque::new();
     }
     let size = u64::from(manifest.chunk_size());
-    let (first, last) = (range.start / size, (range.end - 1) / size);
+    let first = range.start / size;
+    let last = (range.end - 1) / size;
     let cut = |number: u64| {
         let start = range.start.saturating_sub(number * size) as usize;
         let end = (range.end - number * size).min(size) as usize;
@@ -447,7 +448,10 @@ impl Download {
                     None => return Ok(Some(part)),
                     Some(Ok(content)) if content.is_empty() => continue,
                     Some(Ok(content)) => return Ok(Some(content)),
-                    Some(Err(error)) => (self.ready, self.failure) = (VecDeque::new(), Some(error)),
+                    Some(Err(error)) => {
+                        self.ready = VecDeque::new();
+                        self.failure = Some(error);
+                    }
                 }
             }
             self.failure.clone().map_or(Ok(()), Err)?;
@@ -527,7 +531,8 @@ impl Download {
             let Some(cut) = self.waiting.pop_front() else {
                 return;
             };
-            let (store, pool) = (self.store.clone(), self.pool);
+            let store = self.store.clone();
+            let pool = self.pool;
             let chunk = Origin::chunk(&self.manifest, cut.number);
             let length = self.manifest.chunk_length(cut.number);
             let is_small = self.is_small();

@@ -53,10 +53,8 @@ impl Client {
                     .await?
                     .and_then(|grant| grant.pass(0));
             }
-            let (chunk, length) = (
-                Origin::chunk(manifest, number),
-                manifest.chunk_length(number),
-            );
+            let chunk = Origin::chunk(manifest, number);
+            let length = manifest.chunk_length(number);
             for part in self.inner.find_chunk(chunk, length, pass).await? {
                 writer.write_all(&part).await.map_err(failed)?;
                 written += part.len() as u64;

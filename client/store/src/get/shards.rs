@@ -94,7 +94,9 @@ impl ShardRead {
 
     /// Reconstructs the chunk from the received shards and verifies its hash.
     async fn computed(&self) -> Result<Vec<Bytes>, RpcError> {
-        let (scheme, chunk, length) = (self.scheme, self.chunk, self.length);
+        let scheme = self.scheme;
+        let chunk = self.chunk;
+        let length = self.length;
         let pieces: Vec<Option<Vec<u8>>> = self
             .pieces
             .iter()
@@ -135,7 +137,8 @@ impl ClientInner {
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let pieces = vec![None; scheme.width()];
-        let (from, digests) = (vec![None; scheme.width()], None);
+        let from = vec![None; scheme.width()];
+        let digests = None;
         let mut gathering = ShardRead {
             scheme,
             pool,
@@ -162,8 +165,9 @@ impl ClientInner {
             while gathering.had() + running.len() < scheme.needed() + late
                 && let Some(slot) = waiting.next()
             {
-                let (store, slot, wanted) =
-                    (self.clone(), slot.clone(), gathering.wanted(slot.slot));
+                let store = self.clone();
+                let slot = slot.clone();
+                let wanted = gathering.wanted(slot.slot);
                 let reading =
                     async move { (slot.slot, slot.disk, store.read_slot(&slot, wanted).await) };
                 running.spawn_boxed(inherit(progress.track(reading)).in_current_span());
@@ -289,9 +293,12 @@ mod tests {
             .unwrap()
             .cut(&[Bytes::copy_from_slice(chunk)])
             .unwrap();
-        let (id, length) = (ChunkId::of(chunk), chunk.len() as u32);
+        let id = ChunkId::of(chunk);
+        let length = chunk.len() as u32;
         let empty = vec![None; 6];
-        let (pool, digests, doubted) = (PoolId(1), None, false);
+        let pool = PoolId(1);
+        let digests = None;
+        let doubted = false;
         let from = vec![None; scheme.width()];
         let origin = Origin {
             file: wmall_proto::FileId([0; 32]),

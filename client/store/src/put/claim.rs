@@ -36,7 +36,8 @@ impl ChunkPut {
 
         let (shards, digests) = self.encode(&bytes)?;
         let topology = self.store.map.topology();
-        let (mut receipts, mut slots) = (Receipts::default(), Vec::new());
+        let mut receipts = Receipts::default();
+        let mut slots = Vec::new();
         if let Some((_, row)) = topology.row_of(self.pool, &id) {
             receipts.row_version = row.version;
             slots = self
@@ -45,7 +46,8 @@ impl ChunkPut {
                 .await;
             slots.retain(|slot| !slot.silent);
         }
-        let (row_version, length) = (receipts.row_version, bytes.len() as u32);
+        let row_version = receipts.row_version;
+        let length = bytes.len() as u32;
         let claim = |slot: &SlotTarget| {
             let shard = digests.get(usize::from(slot.slot)).map(|&digest| Shard {
                 digest,
@@ -110,10 +112,8 @@ impl ChunkPut {
         request: PutRequest,
         piece: &Bytes,
     ) -> Vec<SignedReceipt> {
-        let (endpoint, plain) = (
-            &self.store.endpoint,
-            DataRequest::ClaimPiece(request.clone()).into(),
-        );
+        let endpoint = &self.store.endpoint;
+        let plain = DataRequest::ClaimPiece(request.clone()).into();
         let mut response = endpoint.call(&slot.target, &plain, CLAIM_TIMEOUT).await;
         // A node that enforces read grants demands a proof only for a piece that it has, so new chunks cost none.
         if response

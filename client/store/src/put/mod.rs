@@ -178,7 +178,8 @@ impl Client {
             source,
         };
         if let Some(keys) = place.map(|place| place.keys()).transpose()?.flatten() {
-            let (mut sealer, mut buffer) = (keys.sealer()?, Vec::with_capacity(SEGMENT));
+            let mut sealer = keys.sealer()?;
+            let mut buffer = Vec::with_capacity(SEGMENT);
             while reader.read_buf(&mut buffer).await.map_err(failed)? > 0 {
                 upload.append(&mut chunker, sealer.push(&buffer)?).await?;
                 // The buffer grows only for a large file.

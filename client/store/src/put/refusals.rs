@@ -61,11 +61,9 @@ mod tests {
 
     #[test]
     fn a_refusal_is_final_when_every_slot_has_refused() {
-        let (denied, full, late) = (
-            error(ErrorCode::Denied),
-            error(ErrorCode::DiskFull),
-            error(ErrorCode::Timeout),
-        );
+        let denied = error(ErrorCode::Denied);
+        let full = error(ErrorCode::DiskFull);
+        let late = error(ErrorCode::Timeout);
         let mut refusals = Refusals::default();
         let verdict = |r: &Refusals, slots: &[u8]| r.verdict(slots.iter().copied()).map(|e| e.code);
         assert_eq!(

@@ -121,10 +121,8 @@ impl Upload {
 
     /// Adds a chunk that is committed in the upload's pool, without sending it.
     pub(super) async fn claim(&mut self, id: ChunkId, length: usize) -> Result<(), ClientError> {
-        let (number, commit) = (
-            self.ids.len(),
-            Receipts::default().into_commit(id, length, Vec::new()),
-        );
+        let number = self.ids.len();
+        let commit = Receipts::default().into_commit(id, length, Vec::new());
         self.ids.push(id);
         self.record(Ok(Ok(Durable {
             number,
@@ -272,7 +270,9 @@ impl Upload {
             if self.needed {
                 continue;
             }
-            let (upload, pool, ack) = (self.id, self.pool, self.ack);
+            let upload = self.id;
+            let pool = self.pool;
+            let ack = self.ack;
             let bucket = self.bucket.clone();
             let part = CommitRequest::Part {
                 upload,

@@ -111,7 +111,8 @@ impl SealKeys {
 
     /// Starts decrypting a range of a file whose content has `size` bytes.
     pub fn opener(&self, size: u64, range: Range<u64>) -> Opener {
-        let (first, stored) = (range.start / PAYLOAD as u64, sealed_size(size));
+        let first = range.start / PAYLOAD as u64;
+        let stored = sealed_size(size);
         // Reading to the end includes the last segment even if it is empty, so that the size is authenticated.
         let end = if range.end < size {
             range.end.div_ceil(PAYLOAD as u64) * SEGMENT as u64
@@ -143,7 +144,8 @@ pub struct Sealer {
 impl Sealer {
     /// Continues at a stored offset, which must be a multiple of [`SEGMENT`]. Returns the offset in the content.
     pub fn seek(&mut self, stored: u64) -> u64 {
-        (self.number, self.sealed) = (stored / SEGMENT as u64, self.buffer.len());
+        self.number = stored / SEGMENT as u64;
+        self.sealed = self.buffer.len();
         self.number * PAYLOAD as u64
     }
 
@@ -193,7 +195,8 @@ impl Sealer {
             .seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
         self.buffer
             .extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
-        (self.number, self.sealed) = (self.number + 1, self.buffer.len());
+        self.number = self.number + 1;
+        self.sealed = self.buffer.len();
         Ok(())
     }
 }
@@ -283,7 +286,8 @@ impl Opener {
                 .find(id)
                 .and_then(|Key { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
         };
-        let (number, start) = (self.stored.start / SEGMENT as u64, content.len());
+        let number = self.stored.start / SEGMENT as u64;
+        let start = content.len();
         content.extend_from_slice(sealed);
         let opened = self.cipher.insert(known).1.open_in_place(
             nonce(number),
@@ -313,7 +317,8 @@ mod tests {
     fn every_range_opens_however_the_bytes_arrive() {
         let keys = SealKeys::new([[1; 32]]);
         for size in [0, 1, PAYLOAD - 1, PAYLOAD, PAYLOAD + 1, 3 * PAYLOAD] {
-            let (content, mut streamed) = (content(size), Vec::new());
+            let content = content(size);
+            let mut streamed = Vec::new();
             let stored = keys.seal(&content).unwrap();
             keys.reader(&content[..])
                 .unwrap()
@@ -369,7 +374,8 @@ mod tests {
 
     #[test]
     fn a_rotated_set_opens_old_files_and_the_old_set_opens_no_new_one() {
-        let (old, new) = (SealKeys::new([[1; 32]]), SealKeys::new([[1; 32], [2; 32]]));
+        let old = SealKeys::new([[1; 32]]);
+        let new = SealKeys::new([[1; 32], [2; 32]]);
         assert_eq!(new.open(&old.seal(b"old").unwrap()).unwrap(), &b"old"[..]);
         assert_eq!(
             old.open(&new.seal(b"new").unwrap()).unwrap_err().code,

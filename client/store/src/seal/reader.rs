@@ -201,7 +201,8 @@ mod tests {
     #[test]
     fn only_the_named_readers_decrypt() {
         let validator = KeyFile::of_seed([1; 32]);
-        let (one, other) = (ReaderKey::generate(), ReaderKey::of_validator(&validator));
+        let one = ReaderKey::generate();
+        let other = ReaderKey::of_validator(&validator);
         let readers = [
             one.id().to_string().parse().unwrap(),
             ReaderId::of_validator(&validator.public()).unwrap(),

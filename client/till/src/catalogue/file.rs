@@ -209,7 +209,8 @@ fn row(
         description: removable(description),
         images: removable(image).map(|text| items(&text).map(Into::into).collect()),
     };
-    let (sku, name) = (row.sku.clone(), row.variant.clone().unwrap_or_default());
+    let sku = row.sku.clone();
+    let name = row.variant.clone().unwrap_or_default();
     let text = |cell: &Option<String>| cell.clone().unwrap_or_else(|| "unchanged".into());
     let details = Details {
         code: text(&row.product),
@@ -340,7 +341,8 @@ pub(super) fn read(
             }
             None => {
                 let stock = u64::from(row.stock.unwrap_or(0));
-                (totals.variants, totals.stock) = (totals.variants + 1, totals.stock + stock);
+                totals.variants = totals.variants + 1;
+                totals.stock = totals.stock + stock;
                 totals.stock_value = totals
                     .stock_value
                     .saturating_add(stock.saturating_mul(row.price.unwrap_or(0)));

@@ -159,7 +159,8 @@ pub(super) async fn upload(
     target: Option<&(Client, BucketName)>,
     directory: Option<&Path>,
 ) -> Result<Files, TillError> {
-    let (cells, mut files) = (cells(rows), Files::default());
+    let cells = cells(rows);
+    let mut files = Files::default();
     let uploads = Vec::from_iter(
         cells
             .iter()

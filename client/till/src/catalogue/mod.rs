@@ -137,9 +137,11 @@ impl Catalogue {
         self.check(current)?;
         let files = media::upload(&self.rows, store, self.directory.as_deref()).await?;
         let (listings, unchanged) = plan(&self.rows, current, &files)?;
-        let (changed, mut listings) = (listings.len() as u64, listings.into_iter().peekable());
+        let changed = listings.len() as u64;
+        let mut listings = listings.into_iter().peekable();
         while let Some(&(line, _)) = listings.peek() {
-            let (mut products, mut bytes) = (Vec::new(), 0);
+            let mut products = Vec::new();
+            let mut bytes = 0;
             while let Some((_, listing)) =
                 listings.next_if(|_| products.len() < MAX_LISTINGS && bytes < BATCH_BYTES)
             {

@@ -155,9 +155,11 @@ pub(super) fn plan(
         }
         products.entry(code).or_default().push(entry);
     }
-    let (mut listings, mut unchanged) = (Vec::new(), 0);
+    let mut listings = Vec::new();
+    let mut unchanged = 0;
     for (code, rows) in products {
-        let (known, line) = (by_code.get(code).map(|offer| &offer.product), rows[0].0);
+        let known = by_code.get(code).map(|offer| &offer.product);
+        let line = rows[0].0;
         let details = details(code, &rows, known.map(|known| &known.details), files)?;
         let variants = rows
             .iter()

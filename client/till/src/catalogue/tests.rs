@@ -192,10 +192,8 @@ fn a_bad_row_is_reported_with_its_line_and_cause() {
         ("Cargo.toml", "is not a PNG"),
         ("../../docs/images/explorer.png", "below"),
     ] {
-        let (file, directory) = (
-            format!("sku,image\ng1,{image}\n"),
-            env!("CARGO_MANIFEST_DIR").into(),
-        );
+        let file = format!("sku,image\ng1,{image}\n");
+        let directory = env!("CARGO_MANIFEST_DIR").into();
         let read = Catalogue::read(
             file.as_bytes(),
             &CatalogueColumns::default(),

@@ -226,10 +226,8 @@ impl Compactor {
             .filter(|c| matches!(c, Carried::Tombstone(_)))
             .count() as u64;
         let size = self.journal.segment_bytes(segment).unwrap_or(u64::MAX) as f64;
-        let (garbage, stones) = (
-            garbage as f64 / size,
-            (stones * TOMBSTONE_BYTES) as f64 / size,
-        );
+        let garbage = garbage as f64 / size;
+        let stones = (stones * TOMBSTONE_BYTES) as f64 / size;
         // Compact the oldest segment just to drop tombstones only if that frees much of this segment.
         if segment != oldest && stones > 0.25 && garbage + stones >= least.max(DEAD_RATIO_DEFAULT) {
             return Err(SkipReason::OldestFirst(oldest));
@@ -280,8 +278,11 @@ impl Compactor {
 
     /// Returns the records of a segment that must be copied, and the size of its garbage in bytes.
     pub(super) fn live_records(&self, segment: u64) -> Result<(Vec<Carried>, u64), SkipReason> {
-        let (mut carried, mut garbage, mut gaps) = (Vec::new(), 0, Vec::new());
-        let (oldest, mut failed) = (self.oldest(), None);
+        let mut carried = Vec::new();
+        let mut garbage = 0;
+        let mut gaps = Vec::new();
+        let oldest = self.oldest();
+        let mut failed = None;
         let visit = |found: wmall_journal::Found<'_>| {
             let Some(entry) = Entry::decode(found.kind, found.meta) else {
                 return Err("unknown".into());
@@ -428,7 +429,8 @@ impl Compactor {
         let (sender, answers) = mpsc::channel();
         self.send(IndexOp::BeginMoves(pieces, sender))?;
         let mut still = answers.recv().map_err(|_| SkipReason::Closing)?.into_iter();
-        let (mut records, mut moves) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut moves = Vec::new();
         let mut io_fault = None;
         for carried in batch {
             match carried {

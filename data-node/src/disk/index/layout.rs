@@ -88,7 +88,8 @@ pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {
 pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
     let (segment, offset) = decode_pair(bytes.get(..16)?)?;
     let (&[a, b, c, d, slot, flags], mut mark) = bytes.get(16..)?.split_first_chunk::<6>()?;
-    let (mut shard, mut row_version) = (None, 0);
+    let mut shard = None;
+    let mut row_version = 0;
     if flags & IS_SHARD != 0 {
         let (digest, rest) = mark.split_first_chunk::<32>()?;
         let (length, rest) = rest.split_first_chunk::<4>()?;

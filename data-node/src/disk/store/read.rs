@@ -60,7 +60,8 @@ impl DiskStore {
         slot: u8,
     ) -> Result<Vec<ChunkId>, StoreError> {
         const PAGE: usize = 1024;
-        let (mut live, mut after) = (Vec::new(), None);
+        let mut live = Vec::new();
+        let mut after = None;
         loop {
             let page =
                 self.indexed(

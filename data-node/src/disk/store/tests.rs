@@ -39,7 +39,9 @@ fn upload(ms: u64) -> UploadId {
 }
 
 fn header(content: &[u8], at_ms: u64) -> PieceHeader {
-    let (pool, chunk, upload) = (PoolId(1), ChunkId::of(content), upload(at_ms));
+    let pool = PoolId(1);
+    let chunk = ChunkId::of(content);
+    let upload = upload(at_ms);
     PieceHeader {
         pool,
         chunk,
@@ -239,7 +241,9 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     let folder = tempfile::tempdir().unwrap();
     Superblock::format(folder.path()).unwrap();
     let disk = open(folder.path());
-    let (gone, claimed, again) = (vec![1u8; 3000], vec![2u8; 3000], vec![3u8; 3000]);
+    let gone = vec![1u8; 3000];
+    let claimed = vec![2u8; 3000];
+    let again = vec![3u8; 3000];
     for content in [&gone, &claimed, &again] {
         put(&disk, content).await;
     }
@@ -354,7 +358,9 @@ async fn what_the_metadata_nodes_do_not_know_goes_unless_deletion_is_held() {
     let folder = tempfile::tempdir().unwrap();
     Superblock::format(folder.path()).unwrap();
     let disk = open(folder.path());
-    let (known, unknown, young) = (vec![1u8; 100], vec![2u8; 100], vec![3u8; 100]);
+    let known = vec![1u8; 100];
+    let unknown = vec![2u8; 100];
+    let young = vec![3u8; 100];
     put(&disk, &known).await;
     put(&disk, &unknown).await;
     try_put(&disk, &young, 50).await.unwrap();
@@ -621,7 +627,8 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
         wait_idle(&store);
         let corrupt = store.take_corrupt(1000);
         for n in &told.promised {
-            let (key, content) = (key(&bytes(*n)), bytes(*n));
+            let key = key(&bytes(*n));
+            let content = bytes(*n);
             match store.check(&key).unwrap() {
                 PieceCheck::Good => assert_eq!(content_of(&store, &content), content, "{context}"),
                 PieceCheck::Bad => noticed += 1,
@@ -680,7 +687,8 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
     let whole = SimDisk::new();
     history(&whole, Arc::default()).await;
     for at in 1..=whole.operations() + 4 {
-        let (disk, view) = (SimDisk::new(), Arc::new(MemoryStore::default()));
+        let disk = SimDisk::new();
+        let view = Arc::new(MemoryStore::default());
         disk.fail_at(at, Fault::PowerCut);
         let told = history(&disk, view.clone()).await;
         for (how, view) in [("as flushed", Arc::new(view.as_flushed())), ("whole", view)] {
@@ -761,11 +769,10 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
     let content = bytes(1);
-    let (first, second) = (vec![2u8; 451], vec![3u8; 451]);
-    let (old, new) = (
-        shard_header(&content, &first, 0, 3),
-        shard_header(&content, &second, 4, 9),
-    );
+    let first = vec![2u8; 451];
+    let second = vec![3u8; 451];
+    let old = shard_header(&content, &first, 0, 3);
+    let new = shard_header(&content, &second, 4, 9);
     put_shard(&store, old, &first).await.unwrap();
     let receipt = put_shard(&store, new, &second).await.unwrap().receipt;
     assert_eq!(

@@ -96,7 +96,8 @@ impl DiskStore {
     /// Evicts a piece from the page cache.
     fn forget_cached(&self, key: &PoolChunk) -> Result<(), RpcError> {
         if let Some(located) = self.locate(key)? {
-            let (segment, length) = (located.position.segment, located.length as usize);
+            let segment = located.position.segment;
+            let length = located.length as usize;
             self.journal
                 .forget_cached(segment, located.payload_offset(), length);
         }

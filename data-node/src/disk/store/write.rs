@@ -92,15 +92,13 @@ impl DiskStore {
                 .collect();
         }
         let entry = |piece: NewPiece| {
-            let (
-                length,
-                NewPiece {
-                    header,
-                    parts,
-                    crc,
-                    cold,
-                },
-            ) = (piece.length(), piece);
+            let length = piece.length();
+            let NewPiece {
+                header,
+                parts,
+                crc,
+                cold,
+            } = piece;
             let record = Record {
                 kind: KIND_PIECE,
                 meta: header.encode(),
@@ -168,7 +166,9 @@ impl DiskStore {
         entered: impl FnOnce(Vec<(DueReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
     ) -> Vec<Result<Option<SignedReceipt>, RpcError>> {
         let _frame = Frame::enter("write and sync");
-        let (mut records, mut due, mut receivers) = (Vec::new(), Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut due = Vec::new();
+        let mut receivers = Vec::new();
         for (record, header, length) in entries {
             let (sender, receiver) = oneshot::channel();
             records.push(record);
@@ -180,7 +180,9 @@ impl DiskStore {
             });
             receivers.push(receiver);
         }
-        let (work, name, stats) = (self.work.clone(), self.name.clone(), self.stats.clone());
+        let work = self.work.clone();
+        let name = self.name.clone();
+        let stats = self.stats.clone();
         self.journal.append(records, move |outcome| match outcome {
             // If the index writer has stopped, no receipt is issued.
             Ok(positions) => {

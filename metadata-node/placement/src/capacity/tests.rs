@@ -175,7 +175,8 @@ proptest! {
         (denies[0].max_bytes, denies[0].used_bytes) = (claimed, 0);
         let mut gone = before.clone();
         gone[0].counts = false;
-        let (denied, gone) = (capacity(&denies, &need), capacity(&gone, &need));
+        let denied = capacity(&denies, &need);
+        let gone = capacity(&gone, &need);
         prop_assert!(denied.level <= gone.level.max(CapacityLevel::Danger), "{denied:?} {gone:?}");
     }
 

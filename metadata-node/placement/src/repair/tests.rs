@@ -93,7 +93,8 @@ fn apply(snapshot: &mut Snapshot, plan: &RepairPlan) {
             (planned.row_version, planned.from)
         );
         // Keep the piece state, so that an unresponsive source does not count as live.
-        let (sources, piece) = (vec![planned.from], slot.piece);
+        let sources = vec![planned.from];
+        let piece = slot.piece;
         *slot = SlotFact {
             disk: planned.to,
             sources,
@@ -108,7 +109,8 @@ fn apply(snapshot: &mut Snapshot, plan: &RepairPlan) {
 fn arrive(snapshot: &mut Snapshot) {
     for slot in snapshot.groups.iter_mut().flat_map(|g| &mut g.slots) {
         if !std::mem::take(&mut slot.sources).is_empty() {
-            (slot.piece, slot.arriving) = (PieceState::Live, false);
+            slot.piece = PieceState::Live;
+            slot.arriving = false;
         }
     }
 }
@@ -307,7 +309,8 @@ fn a_slot_whose_new_disk_died_on_the_way_is_made_anew_from_where_it_came() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 6], &[&[4, 2, 3]]);
     let group = &mut c.groups[0];
     group.needed = 2;
-    (group.slots[0].sources, group.slots[0].arriving) = (vec![DiskId(1)], true);
+    group.slots[0].sources = vec![DiskId(1)];
+    group.slots[0].arriving = true;
     set_disk_state(&mut c, 4, DiskState::Down, 0);
     set_disk_state(&mut c, 3, DiskState::Down, 5000);
     let planned = plan(&c);
@@ -478,7 +481,8 @@ fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
 fn slot_with_max_sources_can_only_move_back() {
     let mut c = cluster(&[1, 2, 3, 4, 5, 6, 7, 8], &[&[1, 2, 3]]);
     let slot = &mut c.groups[0].slots[0];
-    (slot.arriving, slot.sources) = (true, (5..9).map(DiskId).collect());
+    slot.arriving = true;
+    slot.sources = (5..9).map(DiskId).collect();
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     assert!(
         matches!(moved(&plan(&c))[..], [(0, 0, 1, 5..9, Reason::Lost)]),
@@ -561,7 +565,8 @@ fn rest(snapshot: &mut Snapshot) -> usize {
 fn a_paused_drain_begins_nothing_and_takes_nothing() {
     let mut c = cluster(&[1, 2, 3, 4], &[&[1, 2, 3]]);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
-    (first.draining, first.drain_paused) = (true, true);
+    first.draining = true;
+    first.drain_paused = true;
     assert_eq!(moved(&plan(&c)), []);
     // A disk with a paused drain does not receive lost slots either.
     set_disk_state(&mut c, 2, DiskState::Down, 0);
@@ -579,7 +584,8 @@ fn stalled_move_does_not_block_rebalancing() {
     let rows = [&[&[1, 2][..]][..], &[&[3, 2][..]; 30][..]].concat();
     let mut c = cluster(&[1, 2, 3, 4, 3], &rows);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
-    (first.draining, first.successor) = (true, Some(DiskId(4)));
+    first.draining = true;
+    first.successor = Some(DiskId(4));
     c.groups[0].slots[1].sources = vec![DiskId(4)];
     let planned = plan(&c);
     assert_eq!(
@@ -603,7 +609,8 @@ fn a_paused_drain_is_no_matter_of_balance() {
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
     let mut c = cluster(&[1, 1, 1, 1, 1], &rows);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
-    (first.draining, first.drain_paused) = (true, true);
+    first.draining = true;
+    first.drain_paused = true;
     for _ in 0..50 {
         let planned = plan(&c);
         assert!(
@@ -627,7 +634,8 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
     // Disk 4 is an ordinary candidate. Disk 5 is the successor, and is in the same zone as disk 2.
     let mut c = cluster(&[1, 2, 3, 4, 2], &[&[1, 3, 4], &[1, 2, 3]]);
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
-    (first.draining, first.successor) = (true, Some(DiskId(5)));
+    first.draining = true;
+    first.successor = Some(DiskId(5));
     let planned = moved(&plan(&c));
     assert!(
         planned.contains(&(0, 0, 1, 5, Reason::Drain)),

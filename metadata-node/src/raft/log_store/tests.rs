@@ -137,10 +137,8 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
         file.write_all_at(bytes, 0).unwrap();
     };
     let mut log = open().unwrap();
-    let (whole, vote) = (
-        log.try_get_log_entries(..).await.unwrap(),
-        log.read_vote().await.unwrap(),
-    );
+    let whole = log.try_get_log_entries(..).await.unwrap();
+    let vote = log.read_vote().await.unwrap();
     assert_eq!(whole.len(), 40);
     drop(log);
     let mut refused = 0;

@@ -50,10 +50,8 @@ fn pairs(state: &State) -> BTreeMap<Vec<u8>, Vec<u8>> {
 
 /// Returns a directory with two snapshots, the state as of the second, and the metadata of both.
 fn two_snapshots() -> (tempfile::TempDir, State, Meta, Meta) {
-    let (folder, state) = (
-        tempfile::tempdir().unwrap(),
-        State::open(Box::<MemoryStore>::default()).unwrap(),
-    );
+    let folder = tempfile::tempdir().unwrap();
+    let state = State::open(Box::<MemoryStore>::default()).unwrap();
     let snapshots = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
     (1..=4).for_each(|index| apply(&state, index));
     let (first, _) = snapshots.save(&state).unwrap();
@@ -129,7 +127,8 @@ fn manual_applying_beside_a_dump_of_many_users() {
     let mut alone: Vec<Duration> = (1..=entries).map(put).collect();
     println!("{} users in {:?}", entries * USERS, begun.elapsed());
     let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), [1; 16]).unwrap();
-    let (path, index) = (folder.path().join("dump"), AtomicU64::new(entries + 1));
+    let path = folder.path().join("dump");
+    let index = AtomicU64::new(entries + 1);
     let (mut beside, took) = std::thread::scope(|scope| {
         let dump = scope.spawn(|| {
             let begun = Instant::now();
@@ -144,7 +143,8 @@ fn manual_applying_beside_a_dump_of_many_users() {
     });
     let told = |of: &mut Vec<Duration>| {
         of.sort_unstable();
-        let (p50, p99) = (of[of.len() / 2], of[of.len() * 99 / 100]);
+        let p50 = of[of.len() / 2];
+        let p99 = of[of.len() * 99 / 100];
         format!("p50 {p50:?}, p99 {p99:?}, longest {:?}", of[of.len() - 1])
     };
     println!("an entry of {USERS} users alone: {}", told(&mut alone));

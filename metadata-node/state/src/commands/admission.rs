@@ -43,10 +43,8 @@ impl TypicalWeights {
             .filter(|d| d.node != *node && d.weight > 0)
         {
             let (largest, sum) = others.entry(&disk.node).or_default();
-            (*largest, *sum) = (
-                (*largest).max(u64::from(disk.weight)),
-                *sum + u64::from(disk.weight),
-            );
+            *largest = (*largest).max(u64::from(disk.weight));
+            *sum = *sum + u64::from(disk.weight);
         }
         let disk =
             usual(others.values().map(|(largest, _)| *largest)).unwrap_or(DEFAULT_DISK_WEIGHT);
@@ -127,7 +125,8 @@ pub(crate) fn check_disks(
         return refused("two of the node's disks have the same name".into());
     }
     let new = named.difference(&known).count();
-    let (of_node, all) = (known.len() + new, topology.disks.len() + new);
+    let of_node = known.len() + new;
+    let all = topology.disks.len() + new;
     if of_node > MAX_DISKS_PER_NODE {
         return refused(format!(
             "node {} would have {of_node} disks; the limit is {MAX_DISKS_PER_NODE}",

@@ -42,7 +42,8 @@ impl Context<'_> {
         let key = keys::bucket(&bucket.name);
         match self.txn.get::<Bucket>(&key)? {
             Some(there) if there.removing => {
-                let (name, left) = (&bucket.name, there.trash);
+                let name = &bucket.name;
+                let left = there.trash;
                 let reason = format!(
                     "bucket {name} is still being removed: {left} removed objects remain to be purged"
                 );
@@ -133,10 +134,8 @@ impl Context<'_> {
         replaces: Option<[u8; 32]>,
         keyring: &[u8],
     ) -> Outcome {
-        let (bucket, current) = (
-            self.bucket(name)?,
-            self.txn.get::<Vec<u8>>(&keys::keyring(name))?,
-        );
+        let bucket = self.bucket(name)?;
+        let current = self.txn.get::<Vec<u8>>(&keys::keyring(name))?;
         if current.map(|bytes| blake3::hash(&bytes).into()) != replaces {
             let reason = format!("the keyring of bucket {name} has changed meanwhile");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)

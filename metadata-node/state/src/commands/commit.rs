@@ -271,7 +271,8 @@ impl Context<'_> {
         chunks: &[PromisedChunk],
         ack: Ack,
     ) -> Result<CommitCheck, Refusal> {
-        let (mut judged, mut need) = (Vec::with_capacity(chunks.len()), Vec::new());
+        let mut judged = Vec::with_capacity(chunks.len());
+        let mut need = Vec::new();
         for (chunk, places) in distinct(chunks)? {
             let found = if chunk.promises.is_empty() {
                 self.validate_claimed_chunk(pool, chunk)?
@@ -329,8 +330,10 @@ impl Context<'_> {
             counted.extend((ticket.is_none() && topology.trusts(disk)).then_some(disk));
         }
         let readable = counted.len() >= table.pool.scheme.needed();
-        let (missing, held) = (Vec::new(), Vec::new());
-        let (digests, former) = (Vec::new(), Vec::new());
+        let missing = Vec::new();
+        let held = Vec::new();
+        let digests = Vec::new();
+        let former = Vec::new();
         let PromisedChunk {
             id: chunk, length, ..
         } = *chunk;
@@ -664,7 +667,8 @@ fn check_manifest(
     let outline = Outline::verified(file.id, file.size, file.chunk_size, sums, ids)
         .map_err(|e| bad(e.to_string()))?;
     if let Some(i) = (0..rest.len()).find(|&i| outline.rest_length(i) != rest[i].length) {
-        let (wanted, found) = (outline.rest_length(i), rest[i].length);
+        let wanted = outline.rest_length(i);
+        let found = rest[i].length;
         let number = parts.len() * MAX_CHUNKS_PER_COMMIT + i;
         return Err(bad(format!(
             "chunk {number} of the file should be {wanted} bytes long, but is {found}"
@@ -682,7 +686,8 @@ fn check_manifest(
 /// duplicates, prefers the one with receipts for the latest replica set version, then the one with the most
 /// receipts.
 fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcError> {
-    let (mut at, mut all) = (BTreeMap::new(), Vec::<(&PromisedChunk, u64)>::new());
+    let mut at = BTreeMap::new();
+    let mut all = Vec::<(&PromisedChunk, u64)>::new();
     for chunk in chunks {
         let number = *at.entry(chunk.id).or_insert(all.len());
         let Some((best, places)) = all.get_mut(number) else {

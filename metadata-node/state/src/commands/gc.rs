@@ -273,10 +273,8 @@ impl State {
                 committed.push(*chunk);
             }
         }
-        let (fenced_before_ms, deletion_held) = (
-            derived.counters.fenced_before_ms,
-            derived.counters.deletion_held,
-        );
+        let fenced_before_ms = derived.counters.fenced_before_ms;
+        let deletion_held = derived.counters.deletion_held;
         Ok(PiecesKnown {
             committed,
             fenced_before_ms,

@@ -127,10 +127,8 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
         self.open_multipart(place, id)?;
-        let (bucket, replaced) = (
-            self.bucket(&place.0)?,
-            self.txn.get::<Part>(&keys::multipart_part(id, number))?,
-        );
+        let bucket = self.bucket(&place.0)?;
+        let replaced = self.txn.get::<Part>(&keys::multipart_part(id, number))?;
         let wanted = bucket
             .all_bytes()
             .saturating_add(bytes)
@@ -151,10 +149,8 @@ impl Context<'_> {
         file: &FileCommit,
         attributes: Attributes,
     ) -> Result<(), Refusal> {
-        let (mut upload, key) = (
-            self.open_multipart(place, id)?,
-            keys::multipart_part(id, number),
-        );
+        let mut upload = self.open_multipart(place, id)?;
+        let key = keys::multipart_part(id, number);
         let mut bytes = upload.bytes + file.size;
         self.change_references(&file.id, 1)?;
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
@@ -186,10 +182,8 @@ impl Context<'_> {
         self.txn
             .remove(keys::listed_multipart(upload.made_at, &upload.place.1, id));
         self.charge_multipart(&mut upload, 0)?;
-        let (parts, bucket) = (
-            self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?,
-            upload.place.0.clone(),
-        );
+        let parts = self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?;
+        let bucket = upload.place.0.clone();
         if parts.len() < PARTS_PER_STEP {
             self.txn
                 .remove(keys::due(upload.due_ms, &Due::Multipart(*id)));

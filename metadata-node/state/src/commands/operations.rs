@@ -121,7 +121,9 @@ impl Context<'_> {
         self.derived.counters.jobs = job.number;
         for disk in &job.disks {
             self.change_disk(*disk, |d| {
-                (d.draining, d.drain_paused, d.successor) = (true, false, job.successor);
+                d.draining = true;
+                d.drain_paused = false;
+                d.successor = job.successor;
             });
         }
         let number = job.number;
@@ -241,7 +243,10 @@ impl Context<'_> {
             what: job.what.clone(),
         });
         for disk in &job.disks {
-            self.change_disk(*disk, |d| (d.drain_paused, d.successor) = (false, None));
+            self.change_disk(*disk, |d| {
+                d.drain_paused = false;
+                d.successor = None;
+            });
         }
         self.finish_job(job, JobState::Done);
     }
@@ -261,7 +266,8 @@ impl Context<'_> {
 
     fn stage_weight(&mut self, disk: DiskId, weight: u32) -> Outcome {
         let known = self.known_disk(disk)?;
-        let (present, waits) = (known.weight, known.weight_waits);
+        let present = known.weight;
+        let waits = known.weight_waits;
         if !is_weight(weight) {
             let reason =
                 format!("weight {weight} is out of range; it must be between 1 and {MAX_WEIGHT}");
@@ -338,7 +344,10 @@ impl Context<'_> {
                 .into());
         }
         for (disk, weight) in draft.weights {
-            self.change_disk(disk, |d| (d.weight, d.weight_waits) = (weight, false));
+            self.change_disk(disk, |d| {
+                d.weight = weight;
+                d.weight_waits = false;
+            });
         }
         for (node, zone) in draft.zones {
             let Some(info) = self.derived.topology.nodes.get(&node) else {
@@ -482,7 +491,9 @@ impl Context<'_> {
 }
 
 fn clear_drain_flags(disk: &mut DiskInfo) {
-    (disk.draining, disk.drain_paused, disk.successor) = (false, false, None);
+    disk.draining = false;
+    disk.drain_paused = false;
+    disk.successor = None;
 }
 
 /// Applies an operator's change to a job's state. Returns false if the job is in that state already.

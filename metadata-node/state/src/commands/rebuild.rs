@@ -65,7 +65,8 @@ impl FoundPieces<'_> {
         let mut judged = Vec::with_capacity(lengths.len());
         for (chunk, count) in places(ids) {
             let length = lengths.get(&chunk).copied().unwrap_or(0);
-            let (digests, slots) = (self.digests(pool, &chunk), self.slots(pool, &chunk));
+            let digests = self.digests(pool, &chunk);
+            let slots = self.slots(pool, &chunk);
             let found = context.chunk_from_found_pieces(pool, chunk, length, digests, &slots);
             let unknown = || StoreError(format!("the cluster map has no pool number {}", pool.0));
             judged.push(found.ok_or_else(unknown)?.with_occurrences(count));
@@ -104,7 +105,8 @@ impl FoundPieces<'_> {
 /// Splits a file into its chunk lists: one per full part and one for the remainder. Returns the IDs and
 /// lengths of each list's chunks, followed by its manifest block.
 fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
-    let (chunks, blocks) = (manifest.chunks(), manifest.blocks());
+    let chunks = manifest.chunks();
+    let blocks = manifest.blocks();
     let full = full_parts(chunks.len() as u64) as usize;
     let list = |number: usize| {
         let first = number * MAX_CHUNKS_PER_COMMIT;
@@ -423,10 +425,8 @@ impl Context<'_> {
             .max()
             .unwrap_or(0);
         let rows_from = rows_from.max(newest.saturating_add(1));
-        (
-            self.derived.counters.feed_epoch,
-            self.derived.counters.rows_from,
-        ) = (epoch, rows_from);
+        self.derived.counters.feed_epoch = epoch;
+        self.derived.counters.rows_from = rows_from;
         // Raise the cluster map version too, since certificate revocation compares against it.
         let topology = Arc::make_mut(&mut self.derived.topology);
         topology.version = topology.version.max(rows_from);

@@ -118,8 +118,8 @@ impl State {
             false => Some(chunk.0),
             true => self.digests(pool, &chunk)?.get(usize::from(slot)).copied(),
         };
-        let (piece_length, committed_at) =
-            (scheme.piece_length(record.length), record.committed_at);
+        let piece_length = scheme.piece_length(record.length);
+        let committed_at = record.committed_at;
         let known = digest.filter(|digest| *digest != UNKNOWN_DIGEST);
         Ok(known.map(|digest| Expected {
             pool,

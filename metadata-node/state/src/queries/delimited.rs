@@ -33,7 +33,9 @@ impl State {
             Some(common) => [&base, common.as_bytes(), &[0xff]].concat(),
             None => keys::object(bucket, name),
         };
-        let (mut entries, mut cursor, mut step) = (Vec::new(), after.map(key_after), FIRST_STEP);
+        let mut entries = Vec::new();
+        let mut cursor = after.map(key_after);
+        let mut step = FIRST_STEP;
         while entries.len() <= limit {
             let pairs = self.store.scan(
                 &start,

@@ -50,7 +50,8 @@ impl State {
         silent: &UnavailableDisks,
     ) -> Result<(GradeCounts, Margins), StoreError> {
         let (topology, parts) = self.parts(|_, _| true)?;
-        let (mut margins, places) = (Margins::new(), Places::new(&topology, silent));
+        let mut margins = Margins::new();
+        let places = Places::new(&topology, silent);
         let groups = parts.iter().filter_map(|part| {
             let facts = facts(&topology, &places, part)?;
             facts.each(|pieces, chunks| {

@@ -135,8 +135,8 @@ impl State {
 
     /// Returns the chunks of one grant, starting at the number `first`. The manifest blocks follow the last chunk.
     pub fn chunks_to_grant(&self, file: &FileId, first: u64) -> Result<Vec<ChunkId>, QueryError> {
-        let (StoredFile { record, lists }, wanted) =
-            (self.stored_file(file)?, GRANT_CHUNKS as usize);
+        let StoredFile { record, lists } = self.stored_file(file)?;
+        let wanted = GRANT_CHUNKS as usize;
         let mut chunks = self.file_page(file, first)?.chunks;
         chunks.truncate(wanted);
         let Some(skipped) = (first + chunks.len() as u64).checked_sub(record.chunk_count()) else {

@@ -56,7 +56,9 @@ impl State {
             [] => most_urgent(&derived, disk, listing.exclude, silent),
             chosen => chosen.to_vec(),
         };
-        let (as_of, epoch, mut pieces) = (derived.index(), derived.counters.feed_epoch, Vec::new());
+        let as_of = derived.index();
+        let epoch = derived.counters.feed_epoch;
+        let mut pieces = Vec::new();
         let is_dirty = |group: &&PgKey| derived.topology.dirty_at(**group, disk).is_some();
         let dirty: Vec<PgKey> = groups.iter().filter(is_dirty).copied().collect();
         for &group in &groups {
@@ -130,7 +132,8 @@ impl State {
                     false => self.chunk_record(pool, &chunk)?,
                 };
                 if let Some(record) = record {
-                    let (length, row_version) = (record.length, row.version);
+                    let length = record.length;
+                    let row_version = row.version;
                     let digests = self.digests(pool, &chunk)?;
                     pieces.push(MissingPiece {
                         pool,
@@ -165,8 +168,8 @@ fn most_urgent(
     silent: &UnavailableDisks,
 ) -> Vec<PgKey> {
     let topology = &derived.topology;
-    let (exclude, places): (BTreeSet<&PgKey>, _) =
-        (exclude.iter().collect(), Places::new(topology, silent));
+    let exclude: BTreeSet<&PgKey> = exclude.iter().collect();
+    let places = Places::new(topology, silent);
     let mut owed: Vec<(usize, PgKey, u64)> = groups_of(topology, disk)
         .into_iter()
         .filter(|group| !exclude.contains(group))
@@ -181,7 +184,9 @@ fn most_urgent(
         .collect();
     owed.sort_unstable();
     let first = owed.first().map(|(losses, ..)| *losses);
-    let (mut groups, mut pieces, mut bytes) = (Vec::new(), 0, 0u64);
+    let mut groups = Vec::new();
+    let mut pieces = 0;
+    let mut bytes = 0u64;
     for (losses, group, more) in owed {
         let full = groups.len() == LISTING_MAX_GROUPS
             || pieces >= LISTING_MAX_PIECES

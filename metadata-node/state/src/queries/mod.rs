@@ -70,15 +70,13 @@ pub(crate) fn piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
     let Some(table) = derived.topology.pools.get(&pool) else {
         return 0;
     };
-    let (scheme, counters) = (
-        table.pool.scheme,
-        derived
-            .counters
-            .pools
-            .get(&pool)
-            .copied()
-            .unwrap_or_default(),
-    );
+    let scheme = table.pool.scheme;
+    let counters = derived
+        .counters
+        .pools
+        .get(&pool)
+        .copied()
+        .unwrap_or_default();
     let bytes = u128::from(scheme.stored_bytes(counters.bytes)) * u128::from(pieces);
     let all = u128::from(counters.chunks.max(1)) * scheme.width() as u128;
     // A non-zero number of pieces must not round down to zero bytes.
@@ -353,7 +351,8 @@ impl State {
     /// Returns a page of buckets, skipping those that are being removed. The page is always full if more
     /// follow, because the caller resumes from its last bucket.
     fn buckets(&self, after: Option<&BucketName>, limit: u32) -> Result<QueryReply, QueryError> {
-        let (mut buckets, mut after) = (Vec::<Bucket>::new(), after.map(keys::bucket));
+        let mut buckets = Vec::<Bucket>::new();
+        let mut after = after.map(keys::bucket);
         let wanted = limit.clamp(1, MAX_LISTING) as usize;
         loop {
             let (pairs, mut more) = self.page(keys::BUCKETS, after.as_deref(), limit)?;
@@ -499,7 +498,8 @@ impl State {
                 let Some(info) = topology.disks.get(&disk) else {
                     continue;
                 };
-                let (node, incarnation) = (info.node.clone(), info.incarnation);
+                let node = info.node.clone();
+                let incarnation = info.incarnation;
                 pieces.push(PieceView {
                     slot: slot as u8,
                     disk,
@@ -527,7 +527,8 @@ impl State {
     pub fn group_facts(&self, silent: &UnavailableDisks) -> Vec<GroupFact> {
         let derived = self.read();
         let topology = &derived.topology;
-        let (mut groups, places) = (Vec::new(), Places::new(topology, silent));
+        let mut groups = Vec::new();
+        let places = Places::new(topology, silent);
         for (&pool, table) in &topology.pools {
             let scheme = table.pool.scheme;
             for (number, row) in table.rows.iter().enumerate() {
@@ -557,7 +558,8 @@ impl State {
 
     /// Returns each disk's bytes by redundancy class; see [`wmall_proto::holdings::DiskHolding::bytes`].
     pub fn held_bytes(&self) -> BTreeMap<DiskId, [u64; 3]> {
-        let (derived, mut all) = (self.read(), BTreeMap::<DiskId, [u64; 3]>::new());
+        let derived = self.read();
+        let mut all = BTreeMap::<DiskId, [u64; 3]>::new();
         for (&group, chunks) in &derived.groups {
             let (pool, _) = group;
             let Some((row, table)) = derived

@@ -44,7 +44,8 @@ impl Places {
             .disks
             .last_key_value()
             .map_or(0, |(disk, _)| disk.0 as usize + 1);
-        let (mut disks, mut weighty) = (vec![None; end], BTreeSet::new());
+        let mut disks = vec![None; end];
+        let mut weighty = BTreeSet::new();
         for disk in topology.disks.values() {
             let at = nodes.get(&disk.node).copied();
             let state = if silent.contains(&disk.id) {

@@ -16,7 +16,8 @@ impl State {
     /// position.
     pub fn check_range(&self, claim: &RangeClaim) -> Result<RangeVerdict, StoreError> {
         let derived = self.read();
-        let (range, topology) = (&claim.range, &derived.topology);
+        let range = &claim.range;
+        let topology = &derived.topology;
         let within = |chunk: &ChunkId| range.low <= *chunk && *chunk <= range.high;
         let settled = |chunk: &ChunkId| {
             let row = topology
@@ -55,7 +56,8 @@ impl State {
             .tickets
             .get(&(claim.disk, group))
             .is_some_and(|n| *n > 0);
-        let (mut sum, mut listed) = (RangeSum::default(), Vec::new());
+        let mut sum = RangeSum::default();
+        let mut listed = Vec::new();
         let prefix = keys::chunks(range.pool);
         let mut after = crate::keys::below(&keys::chunk(range.pool, &range.low));
         'pages: loop {

@@ -108,10 +108,8 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
             .filter(|key| key.starts_with(keys::ANSWERS))
             .count()
     };
-    let (first, second) = (
-        RequestId::new(now_ms(&m), [1; 10]),
-        RequestId::new(now_ms(&m) + 50, [2; 10]),
-    );
+    let first = RequestId::new(now_ms(&m), [1; 10]);
+    let second = RequestId::new(now_ms(&m) + 50, [2; 10]);
     m.apply(vec![act(first), act(second)]);
     let acts = m.state.counters().1.acts;
     m.ahead_ms += ANSWERS_KEPT_MS - 10;

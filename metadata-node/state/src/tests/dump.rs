@@ -30,8 +30,10 @@ fn dump_stays_consistent_while_entries_are_applied() {
     let mut m = Machine::new();
     m.commit((0..3000).map(|n| chunk(n, &[0, 1, 2])).collect(), Ack::All)
         .unwrap();
-    let (expected, before) = (m.pairs(), m.state.applied());
-    let (index, mut count) = (Cell::new(m.index), 0u64);
+    let expected = m.pairs();
+    let before = m.state.applied();
+    let index = Cell::new(m.index);
+    let mut count = 0u64;
     let mut dumped = BTreeMap::new();
     let applied = m.state.dump(|key, value| {
         // Apply from inside the dump callback. This would deadlock if a dump blocked applying.

@@ -28,7 +28,8 @@ pub(super) fn file_of(chunks: &[u64]) -> FileId {
 }
 
 pub(super) fn remove(name: &str, purge: bool) -> Command {
-    let (name, condition) = (name.parse().unwrap(), Condition::None);
+    let name = name.parse().unwrap();
+    let condition = Condition::None;
     Command::Name(NameCommand::Remove {
         bucket: b(),
         name,
@@ -65,7 +66,8 @@ impl Machine {
     }
 
     fn feed(&self) -> Vec<FeedItem> {
-        let (mut all, mut after) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut after = 0;
         loop {
             match self.state.feed((0, after), &[DiskId(1)]).1 {
                 FeedPage::Items {
@@ -444,7 +446,8 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
     let mut m = Machine::new();
     m.run(named(&[1], "x", Condition::None)).unwrap();
     m.run(remove("x", true)).unwrap();
-    let (version, position) = (m.state.topology().version, m.index);
+    let version = m.state.topology().version;
+    let position = m.index;
     m.state.begin_again(Membership::default()).unwrap();
     assert!(
         m.state.topology().version > version,

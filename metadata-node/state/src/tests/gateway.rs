@@ -110,7 +110,8 @@ fn retention_protects_attributes() {
 
 #[test]
 fn parts_count_towards_the_quota_once() {
-    let (mut m, id) = (Machine::new(), UploadId([7; 16]));
+    let mut m = Machine::new();
+    let id = UploadId([7; 16]);
     m.change_rules(BucketChange {
         max_bytes: Some(Some(2 * u64::from(CHUNK))),
         ..BucketChange::default()
@@ -141,7 +142,8 @@ fn parts_count_towards_the_quota_once() {
 
 #[test]
 fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
-    let (mut m, id) = (Machine::new(), UploadId([7; 16]));
+    let mut m = Machine::new();
+    let id = UploadId([7; 16]);
     m.run(begin("x", id)).unwrap();
     m.wait(MULTIPART_EXPIRY_MS - 1000);
     for n in 1..=600 {
@@ -166,7 +168,8 @@ fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
 #[test]
 fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
     for seed in 0..40u64 {
-        let (mut m, mut state) = (Machine::new(), seed);
+        let mut m = Machine::new();
+        let mut state = seed;
         let mut below = |limit: u64| {
             state = state
                 .wrapping_mul(6_364_136_223_846_793_005)
@@ -174,8 +177,10 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
             (state >> 33) % limit
         };
         for _ in 0..150 {
-            let (which, chunks) = (below(4), [below(5), below(5)]);
-            let (id, name) = (UploadId([which as u8; 16]), ["x", "y"][which as usize % 2]);
+            let which = below(4);
+            let chunks = [below(5), below(5)];
+            let id = UploadId([which as u8; 16]);
+            let name = ["x", "y"][which as usize % 2];
             let command = match below(12) {
                 0 | 1 => begin(name, id),
                 2 | 3 => store(
@@ -224,7 +229,8 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
 
 #[test]
 fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
-    let (mut m, user) = (Machine::new(), user().name);
+    let mut m = Machine::new();
+    let user = user().name;
     let create = |n: u8, expires_ms| {
         let key = AccessKey {
             id: KeyId([n; 9]),
@@ -267,7 +273,8 @@ fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
 
 #[test]
 fn a_revoked_gateway_is_forgotten_and_earlier_clients_can_still_decode_the_map() {
-    let (mut m, name): (_, NodeName) = (Machine::new(), "gateway-1".parse().unwrap());
+    let mut m = Machine::new();
+    let name: NodeName = "gateway-1".parse().unwrap();
     m.run(Command::SetGateway(name.clone(), true)).unwrap();
     assert_eq!(m.state.gateways().unwrap(), std::slice::from_ref(&name));
     m.run(Command::Revoke {

@@ -159,7 +159,8 @@ fn what_is_revoked_stays_so_and_a_metadata_node_for_good() {
     let mut m = Machine::new();
     let version = m.state.topology().version;
     m.run(revoke("data-2", Some(Role::Data))).unwrap();
-    let (at, first) = (m.index, m.state.topology().version);
+    let at = m.index;
+    let first = m.state.topology().version;
     m.run(revoke("alice", Some(Role::Client))).unwrap();
     let second = m.state.topology().version;
     assert!(version < first && first < second);

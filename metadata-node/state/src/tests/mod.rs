@@ -84,7 +84,8 @@ impl Machine {
                 based_on,
             })
             .unwrap();
-        let (name, pool) = ("b".parse().unwrap(), "3x".parse().unwrap());
+        let name = "b".parse().unwrap();
+        let pool = "3x".parse().unwrap();
         let rules = BucketRules {
             undelete_ms: 100,
             ..BucketRules::default()
@@ -164,7 +165,8 @@ impl Machine {
     fn assert_same_after_reload(&self) {
         let fresh = State::open(Box::new(MemoryStore::default())).unwrap();
         fresh.load(self.pairs().into_iter().map(Ok)).unwrap();
-        let (now, then) = (self.state.read(), fresh.read());
+        let now = self.state.read();
+        let then = fresh.read();
         assert_eq!(now.join_tokens, then.join_tokens);
         assert_eq!(now.topology, then.topology);
         assert_eq!(now.counters, then.counters);
@@ -188,7 +190,10 @@ impl Machine {
     /// Lists everything that a disk is missing. Returns the chunks, the dirty placement groups, and the Raft
     /// index of the first page.
     fn missing(&self, disk: u32) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
-        let (disk, mut all, mut seen, mut first) = (DiskId(disk), Vec::new(), Vec::new(), None);
+        let disk = DiskId(disk);
+        let mut all = Vec::new();
+        let mut seen = Vec::new();
+        let mut first = None;
         loop {
             let (pieces, groups, as_of) = self.most_urgent(disk, &seen);
             let first = *first.get_or_insert(as_of);
@@ -214,7 +219,9 @@ impl Machine {
         disk: DiskId,
         but: &[(PoolId, PgId)],
     ) -> (Vec<ChunkId>, Vec<(PoolId, PgId)>, u64) {
-        let (mut all, mut after, mut first) = (Vec::new(), None, None);
+        let mut all = Vec::new();
+        let mut after = None;
+        let mut first = None;
         loop {
             let known = first
                 .as_ref()
@@ -508,9 +515,11 @@ fn too_many_tickets_become_a_dirty_mark_that_later_misses_renew() {
 #[test]
 fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
     let mut m = Machine::new();
-    let (other, rows) = (PoolId(2), [[1, 2, 4], [1, 2, 3]]);
+    let other = PoolId(2);
+    let rows = [[1, 2, 4], [1, 2, 3]];
     let rows = rows.map(|row| row.map(DiskId).to_vec()).to_vec();
-    let (name, scheme) = ("other".parse().unwrap(), "3x".parse().unwrap());
+    let name = "other".parse().unwrap();
+    let scheme = "3x".parse().unwrap();
     let based_on = m.state.topology().version;
     m.run(Command::CreatePool {
         name,
@@ -610,10 +619,8 @@ fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
     let ids = all.iter().map(|c| c.id).collect();
     let blocks = blocks(&Manifest::new(whole.size, CHUNK, ids).unwrap());
     let (first, rest) = all.split_at(MAX_CHUNKS_PER_COMMIT);
-    let (first, rest) = (
-        [first, &blocks[..1]].concat(),
-        [rest, &blocks[1..]].concat(),
-    );
+    let first = [first, &blocks[..1]].concat();
+    let rest = [rest, &blocks[1..]].concat();
     let FileCommit {
         upload,
         id: file_id,

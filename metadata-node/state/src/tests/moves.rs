@@ -100,7 +100,8 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
         !row(&m).sources[0].is_empty() && !released(&m, 1),
         "a ticket is open"
     );
-    let ((left, _, as_of), now) = (m.missing(4), m.index);
+    let (left, _, as_of) = m.missing(4);
+    let now = m.index;
     assert!(left.contains(&id(2)) && as_of == now);
     close(&mut m, 4, &left, false, as_of);
     assert!(row(&m).sources[0].is_empty());
@@ -157,7 +158,8 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     move_to(&mut m, 4);
     let mut to_new = chunk(2, &[0, 1, 2]);
-    (to_new.promises[0].disk, to_new.promises[0].incarnation) = (DiskId(4), Incarnation([4; 16]));
+    to_new.promises[0].disk = DiskId(4);
+    to_new.promises[0].incarnation = Incarnation([4; 16]);
     m.commit(vec![to_new], Ack::All).unwrap();
     move_to(&mut m, 5);
     let sources: Vec<(u32, bool)> = row(&m).sources[0]
@@ -244,7 +246,8 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
     })
     .unwrap();
     let conditions = |halted, moving| {
-        let (level, ratio_ppm) = (CapacityLevel::Warning, 710_000);
+        let level = CapacityLevel::Warning;
+        let ratio_ppm = 710_000;
         Command::RecordConditions {
             level,
             ratio_ppm,
@@ -306,7 +309,8 @@ fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
     let mut ends = [1, 4].iter().cycle();
     for second in 0..200u64 {
         m.ahead_ms = second * 1000;
-        let (from, to) = (*ends.next().unwrap(), if second % 2 == 0 { 4 } else { 1 });
+        let from = *ends.next().unwrap();
+        let to = if second % 2 == 0 { 4 } else { 1 };
         assert_eq!(row(&m).slots[0], DiskId(from));
         move_to(&mut m, to);
         let (left, _, as_of) = m.missing(to);

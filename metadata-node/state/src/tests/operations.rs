@@ -38,10 +38,8 @@ fn drain(m: &mut Machine, disks: &[u32], successor: Option<u32>) -> Result<Respo
     } else {
         JobKind::Drain
     };
-    let (disks, successor) = (
-        disks.iter().map(|&d| DiskId(d)).collect(),
-        successor.map(DiskId),
-    );
+    let disks = disks.iter().map(|&d| DiskId(d)).collect();
+    let successor = successor.map(DiskId);
     let based_on = m.state.counters().1.jobs;
     operate(
         m,

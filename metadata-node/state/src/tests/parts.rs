@@ -60,7 +60,8 @@ impl Store for Counting {
 
 /// Returns a machine and the counter of its database operations.
 fn counted() -> (Machine, Arc<AtomicU64>) {
-    let (m, count) = (Machine::new(), Arc::new(AtomicU64::new(0)));
+    let m = Machine::new();
+    let count = Arc::new(AtomicU64::new(0));
     let state = State::open(Box::new(Counting(MemoryStore::default(), count.clone()))).unwrap();
     state.load(m.pairs().into_iter().map(Ok)).unwrap();
     (Machine { state, ..m }, count)
@@ -135,7 +136,10 @@ fn last(upload: UploadId, object: Option<&str>, numbers: &[u64]) -> (Command, Fi
 }
 
 fn remove(name: &str) -> Command {
-    let (bucket, name, condition, purge) = (b(), name.parse().unwrap(), Condition::None, true);
+    let bucket = b();
+    let name = name.parse().unwrap();
+    let condition = Condition::None;
+    let purge = true;
     Command::Name(NameCommand::Remove {
         bucket,
         name,
@@ -291,7 +295,9 @@ fn parts_that_wait_count_for_the_quota() {
 fn staged_parts_are_not_charged_to_a_recreated_bucket() {
     let numbers: Vec<u64> = (0..FULL).collect();
     let create = || {
-        let (name, pool, rules) = (b(), "3x".parse().unwrap(), BucketRules::default());
+        let name = b();
+        let pool = "3x".parse().unwrap();
+        let rules = BucketRules::default();
         Command::CreateBucket { name, pool, rules }
     };
     // Run the commands in separate entries, then in one entry, where both buckets have the same creation

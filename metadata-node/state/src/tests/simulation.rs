@@ -169,7 +169,8 @@ impl Sim {
         let pg_bits = rng.roll(3) as u8;
         let rows =
             wmall_placement::propose_rows(&candidates, scheme.width(), pg_bits, seed).unwrap();
-        let (name, based_on) = ("sim".parse().unwrap(), topology.version);
+        let name = "sim".parse().unwrap();
+        let based_on = topology.version;
         m.run(Command::CreatePool {
             name,
             scheme,
@@ -178,7 +179,8 @@ impl Sim {
             based_on,
         })
         .unwrap();
-        let (name, pool) = ("s".parse().unwrap(), "sim".parse().unwrap());
+        let name = "s".parse().unwrap();
+        let pool = "sim".parse().unwrap();
         m.run(Command::CreateBucket {
             name,
             pool,
@@ -256,7 +258,8 @@ impl Sim {
         };
         let (_, row) = topology.row_of(SIM, &chunk).unwrap();
         let upload = UploadId::new(self.m.index, [self.rng.roll(256) as u8; 10]);
-        let (mut promises, row_version) = (Vec::new(), row.version);
+        let mut promises = Vec::new();
+        let row_version = row.version;
         for (slot, &disk) in row.slots.iter().enumerate() {
             let there = self.disks.get_mut(&disk).unwrap();
             if !self.rng.one_in(6) {
@@ -286,7 +289,8 @@ impl Sim {
         else {
             panic!()
         };
-        (file.pool, file.upload) = (SIM, upload);
+        file.pool = SIM;
+        file.upload = upload;
         file.object = Some(("s".parse().unwrap(), format!("n{n}").parse().unwrap()));
         // Upload the manifest block as another chunk, reusing the same digests.
         let block = chunks[1].id;
@@ -296,7 +300,8 @@ impl Sim {
             let there = self.disks.get_mut(&disk).unwrap();
             promises.extend(there.take((block, upload), slot as u8, disk, row.version));
         }
-        let (length, row_version) = (chunks[1].length, row.version);
+        let length = chunks[1].length;
+        let row_version = row.version;
         chunks[1] = PromisedChunk {
             id: block,
             length,
@@ -321,7 +326,9 @@ impl Sim {
             return;
         };
         there.feed = position;
-        let (mut removed, mut absent, mut fenced) = (Vec::new(), Vec::new(), false);
+        let mut removed = Vec::new();
+        let mut absent = Vec::new();
+        let mut fenced = false;
         for item in items {
             match item {
                 FeedItem::Committed { chunk, counted } if chunk.pool == SIM => {
@@ -352,7 +359,8 @@ impl Sim {
                     );
                 }
                 FeedItem::Fenced { before_ms } => {
-                    (there.fenced_before_ms, fenced) = (before_ms, true);
+                    there.fenced_before_ms = before_ms;
+                    fenced = true;
                 }
                 _ => {}
             }
@@ -370,7 +378,8 @@ impl Sim {
         }
         // Every chunk that the disk dropped must still have enough pieces elsewhere.
         for chunk in removed.iter().filter(|c| self.committed.contains(c)) {
-            let (left, needed) = (self.existing(chunk), self.scheme.needed());
+            let left = self.existing(chunk);
+            let needed = self.scheme.needed();
             assert!(
                 left >= needed || self.harm > 0,
                 "seed {}: {disk} dropped one of the last pieces of {chunk}",
@@ -437,7 +446,8 @@ impl Sim {
         }
         self.follow(disk);
         // Exclude groups that failed, and groups that have been listed twice.
-        let (mut exclude, mut seen) = (BTreeSet::new(), BTreeSet::new());
+        let mut exclude = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         loop {
             let asked: Vec<(PoolId, PgId)> = exclude.iter().copied().collect();
             match self.backfill_batch(disk, &asked) {
@@ -457,7 +467,9 @@ impl Sim {
         disk: DiskId,
         exclude: &[PgKey],
     ) -> Option<(Vec<PgKey>, BTreeSet<PgKey>)> {
-        let (mut after, mut begun, mut failed) = (None, None, BTreeSet::new());
+        let mut after = None;
+        let mut begun = None;
+        let mut failed = BTreeSet::new();
         loop {
             let known: Vec<(PoolId, PgId)> = begun
                 .as_ref()
@@ -483,7 +495,8 @@ impl Sim {
                 panic!()
             };
             let (first, _, _) = begun.get_or_insert((as_of, groups, dirty));
-            let (first, mut got) = (*first, Vec::new());
+            let first = *first;
+            let mut got = Vec::new();
             for piece in pieces {
                 let group = self.m.state.topology().row_of(SIM, &piece.chunk).unwrap().0;
                 if piece.pool != SIM
@@ -499,7 +512,8 @@ impl Sim {
                     .pieces
                     .get(&piece.chunk)
                     .map_or(0, |p| p.held_until_ms);
-                let (slot, row_version) = (piece.slot, piece.row_version);
+                let slot = piece.slot;
+                let row_version = piece.row_version;
                 there.pieces.insert(
                     piece.chunk,
                     SimPiece {
@@ -685,7 +699,8 @@ fn candidate(topology: &Topology, disk: DiskId) -> Candidate {
 fn histories_of_moves_never_count_what_is_not_there_and_heal() {
     let number =
         |name: &str, default: u64| std::env::var(name).map_or(default, |n| n.parse().unwrap());
-    let (count, from) = (number("WMALL_HISTORIES", 3_000), number("WMALL_FROM", 0));
+    let count = number("WMALL_HISTORIES", 3_000);
+    let from = number("WMALL_FROM", 0);
     let one = |seed: u64| {
         let mut sim = Sim::new(seed);
         for _ in 0..80 {

@@ -9,7 +9,8 @@ fn machine() -> Machine {
     let mut m = Machine::new();
     let based_on = m.state.topology().version;
     let rows = vec![vec![DiskId(2), DiskId(3), DiskId(4)]];
-    let (name, scheme) = ("rs".parse().unwrap(), "rs:2+1".parse().unwrap());
+    let name = "rs".parse().unwrap();
+    let scheme = "rs:2+1".parse().unwrap();
     m.run(Command::CreatePool {
         name,
         scheme,
@@ -55,7 +56,8 @@ fn commit(m: &mut Machine, chunk: PromisedChunk, ack: Ack) -> Result<Response, R
     };
     file.pool = RS;
     let mut block = shard_chunk(1000, &[0, 1, 2]);
-    (block.id, block.length) = (chunks[1].id, chunks[1].length);
+    block.id = chunks[1].id;
+    block.length = chunks[1].length;
     chunks[1] = block;
     m.run(Command::CommitFile { file, chunks })
 }

@@ -343,7 +343,9 @@ fn rot_can_be_passed_over_record_by_record() {
                 &format!("{:010}.seg", place.segment),
                 place.offset as usize + byte,
             );
-            let (mut seen, mut payloads, mut gaps) = (Vec::new(), Vec::new(), 0);
+            let mut seen = Vec::new();
+            let mut payloads = Vec::new();
+            let mut gaps = 0;
             let journal = Journal::open_damaged(
                 Arc::new(rotten.clone()),
                 options(),
@@ -490,7 +492,8 @@ fn replay_starts_where_it_is_told_and_retired_segments_are_gone() {
 /// Runs a workload that retires segments from the middle while appending. Returns the acknowledged records
 /// and the segments that were retired successfully.
 fn history_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
-    let (mut acknowledged, mut retired) = (Vec::new(), Vec::new());
+    let mut acknowledged = Vec::new();
+    let mut retired = Vec::new();
     let Ok((journal, _)) = reopen(disk) else {
         return (acknowledged, retired);
     };

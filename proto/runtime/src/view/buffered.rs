@@ -245,7 +245,8 @@ impl<S: OnDisk> Store for Buffered<S> {
         let range = wmall_kv::range_of(prefix, after);
         let mut active = tables.active.range::<Vec<u8>, _>(range.clone()).peekable();
         let mut frozen = tables.frozen.range::<Vec<u8>, _>(range).peekable();
-        let (mut out, mut taken) = (Vec::new(), 0);
+        let mut out = Vec::new();
+        let mut taken = 0;
         while out.len() < limit && taken < bytes {
             let below = stored.peek()?.map(|(key, _)| key.clone());
             let heads = [
@@ -397,7 +398,8 @@ impl<'a, S: Store> Pages<'a, S> {
         after: Option<&[u8]>,
         (pairs, bytes): (usize, usize),
     ) -> Self {
-        let (after, page) = (after.map(<[u8]>::to_vec), std::collections::VecDeque::new());
+        let after = after.map(<[u8]>::to_vec);
+        let page = std::collections::VecDeque::new();
         Self {
             below,
             prefix,
@@ -515,10 +517,8 @@ mod tests {
             }
             let at = key(rng(60));
             assert_eq!(buffered.get(&at).unwrap(), memory.get(&at).unwrap());
-            let (prefix, limit) = (
-                [&b"a"[..], b"b", b""][rng(3) as usize],
-                1 + rng(40) as usize,
-            );
+            let prefix = [&b"a"[..], b"b", b""][rng(3) as usize];
+            let limit = 1 + rng(40) as usize;
             let after = (rng(2) == 0).then(|| key(rng(60)));
             assert_eq!(
                 buffered.scan(prefix, after.as_deref(), limit).unwrap(),

@@ -90,10 +90,8 @@ impl Tree {
         trust: &Trust,
     ) -> lsm_tree::Result<Self> {
         check_list(&folder.join(name))?;
-        let (seqno, visible) = (
-            SequenceNumberCounter::default(),
-            SequenceNumberCounter::default(),
-        );
+        let seqno = SequenceNumberCounter::default();
+        let visible = SequenceNumberCounter::default();
         let config = Config::new(folder.join(name), seqno.clone(), visible.clone());
         // Partition filters and indexes: otherwise one lookup would reload a whole one after cache eviction.
         let in_parts = || PinningPolicy::new([false, true]);
@@ -202,10 +200,8 @@ impl OnDisk for LsmStore {
     const IS_CRASH_SAFE: bool = true;
 
     fn open(folder: &Path) -> Result<Self, StoreError> {
-        let (cache, trust) = (
-            Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)),
-            Trust::new(folder),
-        );
+        let cache = Arc::new(Cache::with_capacity_bytes(CACHE_BYTES));
+        let trust = Trust::new(folder);
         let map = catching("opening", || {
             let mut newest: Option<(u64, Tree)> = None;
             for name in NAMES.into_iter().filter(|name| folder.join(name).exists()) {
@@ -226,7 +222,8 @@ impl OnDisk for LsmStore {
                 }
             }
         })?;
-        let (folder, map) = (folder.to_path_buf(), RwLock::new(Arc::new(map)));
+        let folder = folder.to_path_buf();
+        let map = RwLock::new(Arc::new(map));
         Ok(Self {
             folder,
             cache,
@@ -319,7 +316,9 @@ impl Store for LsmStore {
             || Tree::open(&self.folder, self.other(), &self.cache, &self.trust).map(Arc::new);
         let tree = self.trust.guard("opening", open)?;
         *self.beside() = Some(tree.clone());
-        let (folder, cache, trust) = (self.folder.clone(), self.cache.clone(), self.trust.clone());
+        let folder = self.folder.clone();
+        let cache = self.cache.clone();
+        let trust = self.trust.clone();
         let map = RwLock::new(tree);
         let beside = Self {
             folder,
@@ -383,7 +382,8 @@ impl Store for LsmStore {
 
 impl Freeze for LsmStore {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
-        let (tree, trust) = (self.map(), self.trust.clone());
+        let tree = self.map();
+        let trust = self.trust.clone();
         let pairs = trust.guard("listing", || {
             // The lock keeps out half-applied batches. The engine's iterator pins the tables and memtable
             // that it started with, regardless of later compactions and flushes.
@@ -394,7 +394,8 @@ impl Freeze for LsmStore {
                 None,
             ))
         })?;
-        let (prefix, mut pairs) = (prefix.to_vec(), pairs);
+        let prefix = prefix.to_vec();
+        let mut pairs = pairs;
         Ok(Box::new(std::iter::from_fn(move || {
             let next = trust.guard("listing", || {
                 pairs.next().map(Guard::into_inner).transpose()
@@ -528,7 +529,8 @@ mod tests {
         let all = || store.freeze(b"k").unwrap();
         let before: Vec<Pair> = all().map(Result::unwrap).collect();
         assert_eq!(before.len(), 3000 - 3000 / 7);
-        let (mut frozen, mut read) = (all(), Vec::new());
+        let mut frozen = all();
+        let mut read = Vec::new();
         for n in 1..20 {
             store.apply(&round(n)).unwrap();
             store.flush();
@@ -559,7 +561,8 @@ mod tests {
                 .unwrap();
             store.flush();
         }
-        let (map, deadline) = (store.map(), Instant::now() + Duration::from_secs(60));
+        let map = store.map();
+        let deadline = Instant::now() + Duration::from_secs(60);
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
         // One round writes 200 kB.
         while map.tree.disk_space() >= 4 * 200_000 {
@@ -575,7 +578,8 @@ mod tests {
     #[test]
     fn large_batches_keep_their_order_among_small_ones_through_merges_and_starts() {
         let folder = tempfile::tempdir().unwrap();
-        let (path, model) = (folder.path().join("view"), wmall_kv::MemoryStore::default());
+        let path = folder.path().join("view");
+        let model = wmall_kv::MemoryStore::default();
         let mut store = LsmStore::create_anew(&path).unwrap();
         for round in 0..12usize {
             let (length, step) = if round % 3 == 1 {
@@ -590,10 +594,8 @@ mod tests {
                 .skip(round)
                 .step_by(step);
             let batch: Changes = keys.map(|(n, key)| (key, value(n))).collect();
-            let (frozen, before) = (
-                store.freeze(b"k").unwrap(),
-                model.scan(b"k", None, 99).unwrap(),
-            );
+            let frozen = store.freeze(b"k").unwrap();
+            let before = model.scan(b"k", None, 99).unwrap();
             store.apply(&batch).unwrap();
             model.apply(&batch).unwrap();
             assert!(frozen.map(Result::unwrap).eq(before), "round {round}");

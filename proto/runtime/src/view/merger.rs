@@ -141,7 +141,8 @@ impl Merger {
             seqno,
             bulk_for: AtomicU8::new(0),
         });
-        let ((wake, woken), own) = (sync_channel(1), levels.clone());
+        let (wake, woken) = sync_channel(1);
+        let own = levels.clone();
         let thread = std::thread::Builder::new()
             .name("view-merge".into())
             .spawn(move || own.run(&woken, &trust))?;

@@ -241,10 +241,8 @@ mod tests {
                     .current_dir(folder.path())
                     .output()
                     .unwrap();
-                let (stdout, stderr) = (
-                    output.stdout,
-                    String::from_utf8_lossy(&output.stderr).into_owned(),
-                );
+                let stdout = output.stdout;
+                let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
                 if output.status.success() {
                     break;
                 }
@@ -292,7 +290,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let whole = written::<S>(folder.path());
         let to = std::path::absolute("view").unwrap();
-        let (mut refused, mut shorter) = (0, 0);
+        let mut refused = 0;
+        let mut shorter = 0;
         let all = flips.len() == FLIPS;
         for flip in flips {
             fs::write("flip", flip.to_string()).unwrap();

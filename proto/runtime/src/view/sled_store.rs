@@ -106,12 +106,15 @@ impl SledStore {
         let tree = self.db.open_tree(name)?;
         let mut start = Bound::Unbounded;
         loop {
-            let (mut batch, mut removed, mut last) = (sled::Batch::default(), 0, None);
+            let mut batch = sled::Batch::default();
+            let mut removed = 0;
+            let mut last = None;
             let rest = tree.range::<sled::IVec, _>((start, Bound::Unbounded));
             for key in rest.keys().take(REMOVAL_BATCH_KEYS) {
                 let key = key?;
                 batch.remove(key.clone());
-                (removed, last) = (removed + 1, Some(key));
+                removed = removed + 1;
+                last = Some(key);
             }
             let Some(last) = last else { break };
             tree.apply_batch(batch)?;

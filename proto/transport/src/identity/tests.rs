@@ -27,7 +27,8 @@ fn peer() -> Peer {
 
 #[test]
 fn a_certificate_is_due_after_two_thirds_and_when_it_lies_ahead() {
-    let (peer, hours) = (peer(), |n: u64| n * SKEW_MS);
+    let peer = peer();
+    let hours = |n: u64| n * SKEW_MS;
     assert_eq!(peer.due_in(hours(99)), 21 * HOUR);
     assert_eq!(peer.due_in(hours(100)), 20 * HOUR);
     assert_eq!(peer.due_in(hours(120) - 1), Duration::from_millis(1));

@@ -143,10 +143,8 @@ async fn a_verdict_is_final_at_once() {
         ErrorCode::Locked,
     ] {
         let place = TestCluster::new();
-        let (first, second) = (
-            FixedResponder::new(no(code, "so it is")),
-            FixedResponder::new(Ok(Response::Done)),
-        );
+        let first = FixedResponder::new(no(code, "so it is"));
+        let second = FixedResponder::new(Ok(Response::Done));
         let members = members(&place, &[&first, &second]);
         let expected = no(code, "so it is");
         assert_eq!(members.call(&STATUS).await, expected);
@@ -167,10 +165,8 @@ async fn one_members_own_trouble_leads_on_to_the_next() {
     ];
     for code in own {
         let place = TestCluster::new();
-        let (first, second) = (
-            FixedResponder::new(no(code, "mine")),
-            FixedResponder::new(Ok(Response::Done)),
-        );
+        let first = FixedResponder::new(no(code, "mine"));
+        let second = FixedResponder::new(Ok(Response::Done));
         let members = members(&place, &[&first, &second]);
         assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
         // The next call starts at the member that responded.
@@ -198,14 +194,18 @@ async fn each_member_is_asked_once_and_the_leaders_word_counts() {
 async fn a_busy_leader_is_not_passed_over() {
     let place = TestCluster::new();
     let full = || FixedResponder::new(no(ErrorCode::Busy, "full"));
-    let (leader, other, third) = (full(), follower("metadata-1"), follower("metadata-1"));
+    let leader = full();
+    let other = follower("metadata-1");
+    let third = follower("metadata-1");
     let first_asked = members(&place, &[&leader, &other, &third]);
     assert_eq!(
         first_asked.call(&STATUS).await.unwrap_err().code,
         ErrorCode::Busy
     );
     assert_eq!((leader.asked(), other.asked(), third.asked()), (1, 1, 0));
-    let (other, leader, third) = (follower("metadata-2"), full(), follower("metadata-2"));
+    let other = follower("metadata-2");
+    let leader = full();
+    let third = follower("metadata-2");
     let then_asked = members(&place, &[&other, &leader, &third]);
     assert_eq!(
         then_asked.call(&STATUS).await.unwrap_err().code,
@@ -218,10 +218,8 @@ async fn a_busy_leader_is_not_passed_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_former_leader_is_skipped() {
     let place = TestCluster::new();
-    let (former, leader) = (
-        FixedResponder::new(no(ErrorCode::Busy, "full")),
-        FixedResponder::new(Ok(Response::Done)),
-    );
+    let former = FixedResponder::new(no(ErrorCode::Busy, "full"));
+    let leader = FixedResponder::new(Ok(Response::Done));
     let follower = follower("metadata-3");
     let members = members(&place, &[&former, &follower, &leader]);
     assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
@@ -234,7 +232,8 @@ async fn busy_former_leader_is_skipped() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_may_lead_by_now_is_asked_once_more() {
     let place = TestCluster::new();
-    let (first, second) = (follower(""), follower("metadata-1"));
+    let first = follower("");
+    let second = follower("metadata-1");
     let members = members(&place, &[&first, &second]);
     let error = members.call(&STATUS).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NotLeader);
@@ -286,7 +285,8 @@ async fn the_map_s_members_are_asked_and_seeds_again_when_these_are_silent() {
             says[at].clone(),
         )
     };
-    let (seed, other) = (served(0), served(1));
+    let seed = served(0);
+    let other = served(1);
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let members = asker(&place, std::slice::from_ref(&seed));
     members.learn(&[]);
@@ -322,7 +322,8 @@ async fn dials_host_names_and_both_address_families() {
     // The server is dual-stack; the caller's socket is bound to IPv4.
     let endpoint = Endpoint::server("[::]:0".parse().unwrap(), &identity).unwrap();
     let port = endpoint.address().unwrap().port();
-    let (serving, handler) = (endpoint.clone(), says.clone());
+    let serving = endpoint.clone();
+    let handler = says.clone();
     tokio::spawn(async move { serving.serve(handler).await });
     for host in ["localhost", "127.0.0.1", "[::1]"] {
         let member = format!("metadata-1={host}:{port}").parse().unwrap();

@@ -36,10 +36,8 @@ pub(super) struct Escrow<'c, 'a, 'b> {
 
 /// Moves units between two of a stock's counts.
 pub(super) fn shift(from: &mut u64, to: &mut u64, units: u32) {
-    (*from, *to) = (
-        from.saturating_sub(units.into()),
-        to.saturating_add(units.into()),
-    );
+    *from = from.saturating_sub(units.into());
+    *to = to.saturating_add(units.into());
 }
 
 impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
@@ -125,7 +123,8 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
                 super::prune::schedule(context, order.id);
             }
         }
-        (order.state, order.deadline_ms) = (state, deadline_ms);
+        order.state = state;
+        order.deadline_ms = deadline_ms;
         order.history.push(Change {
             state,
             at_ms: context.time.0,

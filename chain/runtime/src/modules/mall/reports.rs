@@ -87,19 +87,15 @@ pub(super) fn count(
         .filter(|(line, _)| line.kept() > 0)
     {
         let (units, sales) = categories.entry(line.category).or_default();
-        (*units, *sales) = (
-            units.saturating_add(line.kept().into()),
-            sales.saturating_add(paid),
-        );
+        *units = units.saturating_add(line.kept().into());
+        *sales = sales.saturating_add(paid);
     }
     let mut has_group = false;
     for (category, (units, sales)) in categories {
         let at = group_key(until_ms, category);
         let mut totals = context.get(&TOTALS, &Position(at)).unwrap_or_default();
-        (totals.units, totals.sales) = (
-            totals.units.saturating_add(units),
-            totals.sales.saturating_add(sales),
-        );
+        totals.units = totals.units.saturating_add(units);
+        totals.sales = totals.sales.saturating_add(sales);
         if context.get(&COUNTED, &(at, *buyer)).is_none() {
             context.put(&COUNTED, &(at, *buyer), &());
             totals.buyers = totals.buyers.saturating_add(1);

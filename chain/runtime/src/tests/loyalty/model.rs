@@ -327,7 +327,8 @@ impl Model {
             } else {
                 0
             };
-        (found.wallet, found.offered) = (Some(who), found.offered.filter(|to| *to != who));
+        found.wallet = Some(who);
+        found.offered = found.offered.filter(|to| *to != who);
         if let Some(former) = former {
             self.move_lot(merchant, former, who, units);
         }
@@ -377,7 +378,8 @@ impl Model {
         let now = self.now;
         let shop = self.shop(merchant);
         let last = shop.sheets.last_mut().unwrap();
-        (last.pay_at, last.volume) = (now + 3 * DAY, last.sold.min(4 * shop.required));
+        last.pay_at = now + 3 * DAY;
+        last.volume = last.sold.min(4 * shop.required);
         let recent = shop
             .sheets
             .iter()
@@ -485,8 +487,8 @@ impl Model {
                 let member = *self.shop(merchant).links.get(&who)?;
                 let found = self.holder(merchant, member);
                 need!(found.wallet == Some(who));
-                (found.balance, found.forwarded) =
-                    (found.balance + units, (found.forwarded - units).max(0));
+                found.balance = found.balance + units;
+                found.forwarded = (found.forwarded - units).max(0);
                 self.add(who, merchant, -units)
             }
         }
@@ -619,7 +621,8 @@ impl Model {
             23 => {
                 let sheet = &mut self.shop(merchant).sheets[last?];
                 need!(!sheet.is_paid && !sheet.is_disputed);
-                (sheet.is_disputed, sheet.pay_at) = (true, now + 14 * DAY);
+                sheet.is_disputed = true;
+                sheet.pay_at = now + 14 * DAY;
             }
             24 => {
                 let sheet = &self.shop(merchant).sheets[last?];

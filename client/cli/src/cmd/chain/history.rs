@@ -187,7 +187,8 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
     while more && all.len() < args.limit as usize {
         let wanted = PAGE.min(args.limit - all.len() as u32);
         let part = chain.history(subject.clone(), next, wanted).await?;
-        (more, next) = (part.entries.len() == wanted as usize, part.next);
+        more = part.entries.len() == wanted as usize;
+        next = part.next;
         for entry in &part.entries {
             all.push(Entry::new(entry)?);
         }

@@ -50,7 +50,9 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
     if args.follow {
         return follow(context, &store, first).await;
     }
-    let (mut lines, mut next, mut more) = (Vec::new(), first.saturating_sub(1).max(1), true);
+    let mut lines = Vec::new();
+    let mut next = first.saturating_sub(1).max(1);
+    let mut more = true;
     while more && (lines.len() as u64) < u64::from(args.limit) + 1 {
         let (page, goes_on) = store.audit_log(next, 1000).await?;
         next += page.len() as u64;
@@ -79,7 +81,8 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
 /// Prints the entries from `first` onwards, then polls for new ones until stdout is closed.
 async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Failure> {
     let mut next = first.saturating_sub(1).max(1);
-    let (mut last, mut shown) = (None::<AuditRecord>, first.saturating_sub(1));
+    let mut last = None::<AuditRecord>;
+    let mut shown = first.saturating_sub(1);
     loop {
         let (page, more) = store.audit_log(next, 1000).await?;
         next += page.len() as u64;

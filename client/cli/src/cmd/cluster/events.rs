@@ -31,7 +31,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Prints the most recent events, or those from `--first` onwards. With `--follow`, then polls for new ones.
 pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), Failure> {
-    let (store, limit) = (context.connect().await?, args.limit as usize);
+    let store = context.connect().await?;
+    let limit = args.limit as usize;
     let map = store.topology();
     let Some(first) = args.first else {
         let Latest {
@@ -55,7 +56,9 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     if args.follow {
         return follow(context, &store, first).await;
     }
-    let (mut lines, mut next, mut more) = (Vec::new(), first, true);
+    let mut lines = Vec::new();
+    let mut next = first;
+    let mut more = true;
     while more && lines.len() < limit {
         let page;
         (page, more) = store.events(next, PAGE).await?;

@@ -28,7 +28,8 @@ pub(crate) struct GrantStatus {
 }
 
 pub(super) async fn run(context: &Context, setting: Option<Switch>) -> Result<(), Failure> {
-    let (store, started) = (context.connect().await?, Instant::now());
+    let store = context.connect().await?;
+    let started = Instant::now();
     if let Some(setting) = setting {
         store.enforce_grants(setting == Switch::On).await?;
     }

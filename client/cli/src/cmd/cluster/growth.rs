@@ -113,15 +113,14 @@ impl ChainGrowth {
         let Some(((last, _), (first, _))) = segments.first().zip(segments.last()) else {
             return Ok(None);
         };
-        let (first, last) = (first.first.0, last.last.0);
+        let first = first.first.0;
+        let last = last.last.0;
         let times = [
             chain.block(Some(first)).await?.time_ms,
             chain.block(Some(last)).await?.time_ms,
         ];
-        let (blocks, total) = (
-            last - first + 1,
-            segments.iter().map(|(_, size)| size).sum::<u64>(),
-        );
+        let blocks = last - first + 1;
+        let total = segments.iter().map(|(_, size)| size).sum::<u64>();
         let day = |bytes: u64| {
             let span = u128::from(times[1].saturating_sub(times[0]).max(1));
             (u128::from(bytes) * DAY / span) as u64

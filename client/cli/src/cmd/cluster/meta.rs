@@ -274,10 +274,8 @@ async fn save(
 ) -> Result<(), Failure> {
     let failed = |e| Failure::local(format!("cannot write {}", file.display()), &e);
     let store = context.connect().await?;
-    let (scratch, out) = (
-        ScratchFolder::beside(file).map_err(failed)?,
-        OutFile::create(file).map_err(failed)?,
-    );
+    let scratch = ScratchFolder::beside(file).map_err(failed)?;
+    let out = OutFile::create(file).map_err(failed)?;
     let staged = out.staged(&scratch);
     let mut writer = tokio::fs::File::create(&staged).await.map_err(failed)?;
     match from {

@@ -104,7 +104,8 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
     let view = view?;
     check_quorum_without(context, &others).await?;
     context.format.print(&view, |view| {
-        let (now, without) = (grades(&view.now), grades(&view.without));
+        let now = grades(&view.now);
+        let without = grades(&view.without);
         let chain = if others.is_empty() {
             ""
         } else {

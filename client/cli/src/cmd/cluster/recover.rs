@@ -121,7 +121,8 @@ fn steps(config: &Path, recovered: &Recovered) -> String {
         ..
     } = standing;
     let next = members.iter().map(|m| m.id).max().unwrap_or(0) + 1;
-    let (config, kept) = (config.display(), kept.display());
+    let config = config.display();
+    let kept = kept.display();
     format!(
         "{member} is now the only member. Its old data directory is kept at {kept}\n1. In {config}, remove \
          `join` and list only this node in `members`. Starting ignores these settings from now on, but a \

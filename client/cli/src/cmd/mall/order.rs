@@ -404,7 +404,8 @@ async fn list(
         let Some(last) = page.get(PAGE_SIZE - 1) else {
             break;
         };
-        (limit, query) = (limit - page.len(), query.after(last.id));
+        limit = limit - page.len();
+        query = query.after(last.id);
     }
     listing.end()
 }

@@ -293,7 +293,8 @@ fn row(node: &NodeView) -> Vec<String> {
         NodeKind::Validator { rpc } => format!("validator, RPC at {rpc}"),
     };
     let running = if node.running { "yes" } else { "no" };
-    let (address, http) = (entry.address.to_string(), entry.ops.to_string());
+    let address = entry.address.to_string();
+    let http = entry.ops.to_string();
     vec![
         entry.name.to_string(),
         role,

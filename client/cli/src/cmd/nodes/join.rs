@@ -233,7 +233,8 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         weight: 100,
     };
     node_config::reject_old_disk(&joining.dir.join(&disk.path))?;
-    let (name, metadata) = (joining.name.clone(), joining.token.addresses());
+    let name = joining.name.clone();
+    let metadata = joining.token.addresses();
     let config = RawConfig {
         advertise: joining.advertise.clone(),
         ops: joining.ops.clone(),

@@ -321,8 +321,8 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                         bytes(b.all_bytes()),
                         b.rules.max_bytes.map(bytes),
                     );
-                    let (retain, undelete) =
-                        (span(b.rules.retention_ms), span(b.rules.undelete_ms));
+                    let retain = span(b.rules.retention_ms);
+                    let undelete = span(b.rules.undelete_ms);
                     let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
                     let public = match (public, partly_public) {
                         (true, _) => "yes",

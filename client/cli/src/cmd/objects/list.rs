@@ -89,7 +89,8 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
         };
         listing.page(&entries, object_row)?;
         left -= (entries.len() as u64).min(left);
-        (more, after) = (goes_on, entries.last().map(|e| e.name().clone()).or(after));
+        more = goes_on;
+        after = entries.last().map(|e| e.name().clone()).or(after);
     }
     store.close().await;
     listing.end()?;
@@ -137,13 +138,11 @@ async fn ls_removed(
             .await?;
         listing.page(&entries, removed_row)?;
         left -= (entries.len() as u64).min(left);
-        (more, after) = (
-            goes_on,
-            entries
-                .last()
-                .map(|e| (e.name.clone(), e.version))
-                .or(after),
-        );
+        more = goes_on;
+        after = entries
+            .last()
+            .map(|e| (e.name.clone(), e.version))
+            .or(after);
     }
     store.close().await;
     listing.end()?;
@@ -164,7 +163,8 @@ fn removed_row(entry: &TrashEntry) -> Vec<String> {
     } else {
         time(entry.record.due_ms)
     };
-    let (version, name) = (entry.version.to_string(), entry.name.to_string());
+    let version = entry.version.to_string();
+    let name = entry.name.to_string();
     vec![
         bytes(object.size),
         removed,

@@ -43,7 +43,8 @@ pub(crate) fn is_part_name(name: &str) -> bool {
 }
 
 fn part_name(target: &OsStr) -> OsString {
-    let (bytes, mut name) = (target.as_bytes(), OsString::from("."));
+    let bytes = target.as_bytes();
+    let mut name = OsString::from(".");
     name.push(OsStr::from_bytes(
         &bytes[..bytes.len().min(MAX_NAME_PREFIX_BYTES)],
     ));
@@ -125,10 +126,8 @@ impl PartFile {
             what: "writing the output",
             source,
         };
-        let (file, chunks) = (
-            self.file.try_clone().map_err(failed)?,
-            download.manifest().clone(),
-        );
+        let file = self.file.try_clone().map_err(failed)?;
+        let chunks = download.manifest().clone();
         let has_content = older.is_some() || file.metadata().map_err(failed)?.len() > 0;
         // The object may predate a rotation of the key.
         let keys = if has_content {
@@ -198,7 +197,8 @@ fn missing_ranges(
     manifest: &Manifest,
     sealed: Option<(SealKeys, u64)>,
 ) -> io::Result<Vec<Range<u64>>> {
-    let (mut missing, mut buffer) = (Vec::<Range<u64>>::new(), Vec::new());
+    let mut missing = Vec::<Range<u64>>::new();
+    let mut buffer = Vec::new();
     let size = sealed.as_ref().map_or(manifest.size(), |(_, size)| *size);
     let mut sealer = sealed
         .map(|(keys, _)| keys.sealer())
@@ -285,7 +285,8 @@ mod tests {
 
     #[test]
     fn a_sealed_download_resumes_too() {
-        let (keys, content) = (SealKeys::new([[1; 32]]), vec![7; 5 * CHUNK as usize]);
+        let keys = SealKeys::new([[1; 32]]);
+        let content = vec![7; 5 * CHUNK as usize];
         let stored = keys.seal(&content).unwrap();
         let ids = stored.chunks(2 * CHUNK as usize).map(ChunkId::of).collect();
         let manifest = Manifest::new(stored.len() as u64, 2 * CHUNK as u32, ids).unwrap();

@@ -69,11 +69,9 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
         .await?;
         return tree::remove(context, remote, purge, dry_run).await;
     }
-    let (text, source, condition) = (
-        &source,
-        source_or_prefix(&source)?,
-        if_match.map_or(Condition::None, Condition::Match),
-    );
+    let text = &source;
+    let source = source_or_prefix(&source)?;
+    let condition = if_match.map_or(Condition::None, Condition::Match);
     let store = context.connect().await?;
     match source {
         Source::Object(bucket, name) if removed => store.purge_versions(&bucket, &name).await?,

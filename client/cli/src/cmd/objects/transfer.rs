@@ -238,7 +238,8 @@ impl Input {
             .map_err(failed)?
             .into_std()
             .await;
-        let (path, before) = (self.path.clone(), self.before.clone());
+        let path = self.path.clone();
+        let before = self.before.clone();
         options.before_commit = Some(Arc::new(move |_, size| {
             let after = handle.metadata();
             let after = after.map_err(|source| ClientError::Local {
@@ -321,7 +322,8 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
             ));
         }
     };
-    let (size, is_whole) = (download.length(), download.length() == download.size());
+    let size = download.length();
+    let is_whole = download.length() == download.size();
     let shown = Shown::new("get", size, true, context.quiet);
     let progress = Some(shown.callback());
     let out = destination(args.out, &source)?;

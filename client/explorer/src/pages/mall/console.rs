@@ -110,10 +110,8 @@ pub(super) async fn orders(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let (page, path) = (
-        console(visit, &merchant, "Orders")?,
-        format!("{}/orders", shop_path(&merchant)),
-    );
+    let page = console(visit, &merchant, "Orders")?;
+    let path = format!("{}/orders", shop_path(&merchant));
     Ok(page.live().section(
         "",
         list(
@@ -135,10 +133,8 @@ pub(super) async fn catalogue(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let (page, from) = (
-        console(visit, &merchant, "Catalogue")?,
-        query.optional("from")?.unwrap_or(0),
-    );
+    let page = console(visit, &merchant, "Catalogue")?;
+    let from = query.optional("from")?.unwrap_or(0);
     let all: Vec<Offer> = visit
         .mall(Query::Catalogue {
             merchant,
@@ -154,10 +150,8 @@ pub(super) async fn catalogue(
                 let stock = variant.stock.unwrap_or_default();
                 let [available, reserved, sold] =
                     [stock.available, stock.reserved, stock.sold].map(count);
-                let (code, name) = (
-                    words(&product.details.code),
-                    frame::product(product.id, &product.details.name),
-                );
+                let code = words(&product.details.code);
+                let name = frame::product(product.id, &product.details.name);
                 [
                     words(&variant.sku),
                     code,
@@ -229,15 +223,13 @@ fn bids(
                 }
                 false => (badge("outbid", "danger"), cells::none()),
             };
-            let (target, bidder) = (
-                words(match &auction.target {
-                    Target::Keyword(text) => tr!("The keyword {}", format!("{text:?}")),
-                    other => sentence(&other.to_string())
-                        .trim_end_matches(['.', '。'])
-                        .into(),
-                }),
-                visit.names.who(&bid.merchant),
-            );
+            let target = words(match &auction.target {
+                Target::Keyword(text) => tr!("The keyword {}", format!("{text:?}")),
+                other => sentence(&other.to_string())
+                    .trim_end_matches(['.', '。'])
+                    .into(),
+            });
+            let bidder = visit.names.who(&bid.merchant);
             [
                 target,
                 cells::time(auction.from_ms),
@@ -260,16 +252,12 @@ pub(super) async fn ads(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let (page, target) = (
-        console(visit, &merchant, "Advertising")?,
-        query
-            .optional("keyword")?
-            .map_or(Target::Banner, Target::Keyword),
-    );
-    let (own, all): (Vec<_>, Vec<_>) = (
-        visit.mall(Query::Bids(merchant)).await?,
-        visit.mall(Query::Auctions(target)).await?,
-    );
+    let page = console(visit, &merchant, "Advertising")?;
+    let target = query
+        .optional("keyword")?
+        .map_or(Target::Banner, Target::Keyword);
+    let own: Vec<_> = visit.mall(Query::Bids(merchant)).await?;
+    let all: Vec<_> = visit.mall(Query::Auctions(target)).await?;
     let about = Block::text(
         "Banners and keywords are auctioned one period ahead. Each winner pays the next-highest bid.",
     );

@@ -291,10 +291,8 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         .map(|(line, (name, image))| {
             let [quantity, returning, returned] =
                 [line.quantity, line.returning, line.returned].map(|units| count(units.into()));
-            let (return_by, stars) = (
-                order.return_by_ms(line).map(cells::time),
-                line.stars.map(|stars| count(stars.into())),
-            );
+            let return_by = order.return_by_ms(line).map(cells::time);
+            let stars = line.stars.map(|stars| count(stars.into()));
             let [return_by, stars] =
                 [return_by, stars].map(|cell| cell.unwrap_or_else(cells::none));
             [

@@ -46,10 +46,8 @@ pub(super) async fn sales(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let (page, path) = (
-        console(visit, &merchant, "Sales")?,
-        format!("{}/sales", shop_path(&merchant)),
-    );
+    let page = console(visit, &merchant, "Sales")?;
+    let path = format!("{}/sales", shop_path(&merchant));
     let SalesReport {
         orders,
         sales,
@@ -129,10 +127,8 @@ pub(super) async fn market(
     merchant: AccountId,
     query: &Params,
 ) -> Result<Document> {
-    let (page, path) = (
-        console(visit, &merchant, "Market reports")?,
-        format!("{}/reports", shop_path(&merchant)),
-    );
+    let page = console(visit, &merchant, "Market reports")?;
+    let path = format!("{}/reports", shop_path(&merchant));
     let all: Vec<Report> = visit
         .mall(Query::Reports {
             merchant,

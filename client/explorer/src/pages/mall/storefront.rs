@@ -97,10 +97,8 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let title = search.merchant.map_or("Mall".into(), |merchant| {
         verbatim(&visit.names.who(&merchant))
     });
-    let (Results { offers, next }, categories): (_, Vec<Category>) = (
-        visit.mall(Query::Search(search)).await?,
-        visit.mall(Query::Categories).await?,
-    );
+    let Results { offers, next } = visit.mall(Query::Search(search)).await?;
+    let categories: Vec<Category> = visit.mall(Query::Categories).await?;
     let banners: Vec<Offer> = if is_front {
         visit.mall(Query::Banners { at_ms: now_ms() }).await?
     } else {
@@ -255,11 +253,9 @@ fn buying(
 
 pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
     let offer = offer(visit, id).await?;
-    let (product, details, path) = (
-        &offer.product,
-        &offer.product.details,
-        format!("/mall/products/{id}"),
-    );
+    let product = &offer.product;
+    let details = &offer.product.details;
+    let path = format!("/mall/products/{id}");
     let category = Params::default().url("/mall", &[("category", &details.category)]);
     let mut facts = vec![
         ("shop", frame::shop(visit, &product.merchant)),

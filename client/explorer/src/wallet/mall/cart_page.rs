@@ -172,10 +172,8 @@ fn add(cart: &mut Cart, new: Line) -> Result<()> {
     {
         _ if new.quantity == 0 => return Err(invalid("the quantity must be at least 1")),
         Some(line) => {
-            (line.quantity, line.referrer) = (
-                line.quantity.saturating_add(new.quantity),
-                new.referrer.or(line.referrer),
-            )
+            line.quantity = line.quantity.saturating_add(new.quantity);
+            line.referrer = new.referrer.or(line.referrer);
         }
         None if is_full => return Err(invalid(tr!("the cart has {} lines already", MAX_LINES))),
         None => cart.lines.push(new),

@@ -6,7 +6,8 @@ use super::*;
 /// between. The piece survives, with the retention timestamp of the latest upload.
 #[tokio::test]
 async fn a_piece_may_be_promised_any_number_of_times() {
-    let (mut disk, content) = (SimDisk::new(), bytes(1));
+    let mut disk = SimDisk::new();
+    let content = bytes(1);
     for round in 0..10 {
         let store = simulated(&disk, Arc::default()).unwrap();
         for n in 0..100 {
@@ -56,7 +57,9 @@ async fn a_piece_may_be_promised_any_number_of_times() {
 #[tokio::test]
 async fn a_commit_of_a_piece_that_is_absent_is_reported() {
     let store = simulated(&SimDisk::new(), Arc::default()).unwrap();
-    let (there, gone, ticketed) = (bytes(1), bytes(2), bytes(3));
+    let there = bytes(1);
+    let gone = bytes(2);
+    let ticketed = bytes(3);
     try_put(&store, &there, 1).await.unwrap();
     let counted = |content: &[u8], disk| FeedItem::Committed {
         chunk: key(content),

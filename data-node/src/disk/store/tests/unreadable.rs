@@ -117,10 +117,12 @@ fn assert_intact_or_reported(
 
 #[tokio::test]
 async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
-    let (whole, view) = (SimDisk::new(), Arc::new(MemoryStore::default()));
+    let whole = SimDisk::new();
+    let view = Arc::new(MemoryStore::default());
     let kept = written(&whole, view.clone()).await;
     let store = large(&whole.killed(), Arc::default());
-    let (spans, segments) = (spans(&store, &kept), store.journal.segments());
+    let spans = spans(&store, &kept);
+    let segments = store.journal.segments();
     drop(store);
     for &segment in &segments {
         for sector in (0..LONG as usize / SECTOR).step_by(3) {
@@ -163,7 +165,8 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
 /// Compaction uses the index to find pieces whose headers are unreadable.
 #[tokio::test]
 async fn a_piece_whose_header_is_unreadable_survives_compaction() {
-    let (disk, view) = (SimDisk::new(), Arc::new(MemoryStore::default()));
+    let disk = SimDisk::new();
+    let view = Arc::new(MemoryStore::default());
     let store = large(&disk, view);
     let long: Vec<Vec<u8>> = (1..=9).map(|n| vec![n; 15_000]).collect();
     for content in &long {
@@ -211,9 +214,11 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
 /// The only stamp of an upload is in an unreadable region, while its piece is intact in another segment.
 #[tokio::test]
 async fn a_promise_whose_record_is_unreadable_survives_compaction() {
-    let (disk, view) = (SimDisk::new(), Arc::new(MemoryStore::default()));
+    let disk = SimDisk::new();
+    let view = Arc::new(MemoryStore::default());
     let store = large(&disk, view);
-    let (content, filler) = (piece(1), vec![200u8; 9000]);
+    let content = piece(1);
+    let filler = vec![200u8; 9000];
     let fill_until = async |segments: usize| {
         while store.journal.segments().len() < segments {
             try_put(&store, &filler, 1).await.unwrap();
@@ -259,7 +264,8 @@ async fn a_promise_whose_record_is_unreadable_survives_compaction() {
 async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_its_segment() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
-    let (content, other) = (bytes(1), bytes(2));
+    let content = bytes(1);
+    let other = bytes(2);
     try_put(&store, &content, 30).await.unwrap();
     while store.journal.segments().len() < 2 {
         try_put(&store, &other, 1).await.unwrap();
@@ -290,7 +296,8 @@ async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_it
 async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit() {
     let disk = SimDisk::new();
     let store = simulated(&disk, Arc::default()).unwrap();
-    let (bad, good) = (bytes(1), bytes(2));
+    let bad = bytes(1);
+    let good = bytes(2);
     try_put(&store, &bad, 1).await.unwrap();
     try_put(&store, &good, 1).await.unwrap();
     store.follow(Vec::new(), Some((1, 0)));

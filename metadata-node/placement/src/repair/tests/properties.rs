@@ -19,7 +19,8 @@ fn least_by_shares(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f6
         .map(|f| f.candidate.weight)
         .sum();
     let total: usize = before.values().sum();
-    let (mut above, mut below) = (0.0, 0.0);
+    let mut above = 0.0;
+    let mut below = 0.0;
     for (disk, fact) in &snapshot.disks {
         let had = before.get(disk).copied().unwrap_or(0) as f64;
         let weight = f64::from(fact.candidate.weight) / f64::from(weight);

@@ -35,7 +35,9 @@ impl Sim {
         }
         let now = self.m.index;
         let there = self.disks.get_mut(&disk).unwrap();
-        (there.dead, there.alive, there.since_ms) = (true, false, there.since_ms.or(Some(now)));
+        there.dead = true;
+        there.alive = false;
+        there.since_ms = there.since_ms.or(Some(now));
         self.deaths += 1;
     }
 
@@ -55,11 +57,15 @@ impl Sim {
         self.damaged.extend(there.pieces.keys());
         there.pieces.clear();
         there.alive = true;
-        let (life, n) = (there.life, disk.0 as u8);
+        let life = there.life;
+        let n = disk.0 as u8;
         self.m.register(n, life).unwrap();
-        let (index, epoch) = (self.m.index, self.replays.epoch);
+        let index = self.m.index;
+        let epoch = self.replays.epoch;
         let there = self.disks.get_mut(&disk).unwrap();
-        (there.feed, there.feed_epoch, there.fenced_before_ms) = (index, epoch, 0);
+        there.feed = index;
+        there.feed_epoch = epoch;
+        there.fenced_before_ms = 0;
     }
 
     /// Corrupts a random piece on a disk, whose node detects and reports it.

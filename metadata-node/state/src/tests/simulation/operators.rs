@@ -9,7 +9,8 @@ impl Sim {
         let n = self.disks.len() as u8 + 1;
         if n <= 12 {
             self.m.register(n, n).unwrap();
-            let (feed, feed_epoch) = (self.m.index, self.replays.epoch);
+            let feed = self.m.index;
+            let feed_epoch = self.replays.epoch;
             let joined = SimDisk {
                 life: n,
                 alive: true,
@@ -63,7 +64,8 @@ impl Sim {
         let after = self.m.state.topology();
         let row = |topology: &Topology, pg: PgId| topology.pools[&SIM].rows[pg.0 as usize].clone();
         for planned in &moves {
-            let (then, now) = (row(&before, planned.group.1), row(&after, planned.group.1));
+            let then = row(&before, planned.group.1);
+            let now = row(&after, planned.group.1);
             self.late_moves += 1;
             if then.version != planned.row_version {
                 self.stale_moves += 1;

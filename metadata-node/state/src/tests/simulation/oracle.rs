@@ -7,7 +7,8 @@ impl Sim {
     /// Computes a chunk's redundancy grade from the pieces on the simulated disks. Takes only the cluster map
     /// from the state machine.
     fn recount(&self, chunk: &ChunkId) -> Grade {
-        let (topology, silent) = (self.m.state.topology(), self.silent());
+        let topology = self.m.state.topology();
+        let silent = self.silent();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
         let slots_where = |good: &dyn Fn(DiskId) -> bool| -> usize {
             let there = row
@@ -15,11 +16,10 @@ impl Sim {
                 .filter(|(slot, disk)| good(*disk) && self.has(*disk, chunk, *slot));
             there.map(|(slot, _)| slot).collect::<BTreeSet<_>>().len()
         };
-        let (live, all) = (
-            slots_where(&|d| !silent.contains(&d)),
-            slots_where(&|_| true),
-        );
-        let (needed, width) = (self.scheme.needed(), self.scheme.width());
+        let live = slots_where(&|d| !silent.contains(&d));
+        let all = slots_where(&|_| true);
+        let needed = self.scheme.needed();
+        let width = self.scheme.width();
         let zone = |disk: &DiskId| &topology.nodes[&topology.disks[disk].node].zone;
         let zones = topology.disks.keys().map(zone).collect::<BTreeSet<_>>();
         let most =
@@ -136,7 +136,8 @@ impl Sim {
             let there = self.disks.get_mut(&disk).unwrap();
             there.full = false;
             // Dead disks have been down for longer than the grace period.
-            (there.alive, there.since_ms) = (!there.dead, there.dead.then_some(0));
+            there.alive = !there.dead;
+            there.since_ms = there.dead.then_some(0);
         }
         self.m
             .run(Command::Operate(Operate::Undrain {
@@ -213,7 +214,8 @@ impl Sim {
                 .or_default();
             *of_zone += usize::from(!disk.dead);
         }
-        let (width, count) = (self.scheme.width(), zones.len());
+        let width = self.scheme.width();
+        let count = zones.len();
         zones
             .values()
             .map(|disks| (*disks).min(width.div_ceil(count)))

@@ -120,9 +120,10 @@ impl Sim {
         if self.rng.one_in(3)
             && let Command::CommitFile { chunks, .. } = &mut commit
         {
-            chunks
-                .iter_mut()
-                .for_each(|c| (c.promises, c.digests) = (vec![], vec![]));
+            chunks.iter_mut().for_each(|c| {
+                c.promises = vec![];
+                c.digests = vec![];
+            });
         }
         let taken = self.send(commit);
         self.replays.accepted += u64::from(taken);
@@ -132,8 +133,10 @@ impl Sim {
     /// Permanently deletes a random object.
     pub(crate) fn purge(&mut self) {
         let n = self.rng.roll(self.next.max(1));
-        let (bucket, name) = ("s".parse().unwrap(), format!("n{n}").parse().unwrap());
-        let (condition, purge) = (Condition::None, true);
+        let bucket = "s".parse().unwrap();
+        let name = format!("n{n}").parse().unwrap();
+        let condition = Condition::None;
+        let purge = true;
         let _ = self.m.run(Command::Name(NameCommand::Remove {
             bucket,
             name,
@@ -186,7 +189,8 @@ impl Sim {
         let index = self.m.index;
         self.sweep(disk, |_| true);
         let there = self.disks.get_mut(&disk).unwrap();
-        (there.feed, there.feed_epoch) = (index, epoch);
+        there.feed = index;
+        there.feed_epoch = epoch;
     }
 
     /// Takes a metadata snapshot or restores the last one. After a restore, an operator may allow deletion
@@ -214,7 +218,8 @@ impl Sim {
         self.replays.sent.clear();
         // A data node discards the cluster map of an earlier metadata incarnation.
         self.follower = Topology::empty();
-        let (epoch, rows_from) = (self.replays.epoch, self.m.index << 16);
+        let epoch = self.replays.epoch;
+        let rows_from = self.m.index << 16;
         self.m
             .run(Command::BeginEpoch { epoch, rows_from })
             .unwrap();

@@ -50,7 +50,9 @@ fn hit(places: &[Written], segment: u64, sector: usize) -> BTreeSet<u32> {
 /// Opens the journal with `open_damaged`. Returns it with the replayed records, the records reported as
 /// damaged, and whether any damage could not be attributed to a record.
 fn open_skipping_damage(disk: &SimDisk) -> (Journal, BTreeSet<u32>, BTreeSet<u32>, bool) {
-    let (mut seen, mut named, mut unnamed) = (BTreeSet::new(), BTreeSet::new(), false);
+    let mut seen = BTreeSet::new();
+    let mut named = BTreeSet::new();
+    let mut unnamed = false;
     let replay = |found: Found<'_>| {
         seen.insert(number(found.meta));
         Ok(())
@@ -95,7 +97,8 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
             }
             // The scan that compaction uses gives the same result.
             if segment != *segments.last().unwrap() {
-                let (mut scanned, mut gaps) = (BTreeSet::new(), 0);
+                let mut scanned = BTreeSet::new();
+                let mut gaps = 0;
                 let visit = |found: Found<'_>| {
                     scanned.insert(number(found.meta));
                     Ok(())
@@ -133,7 +136,8 @@ fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
     let places = written(&whole);
     let all: Vec<u32> = places.iter().map(|p| p.0).collect();
     let segments: BTreeSet<u64> = places.iter().map(|p| p.1.segment).collect();
-    let (mut refused, mut opened) = (0, 0);
+    let mut refused = 0;
+    let mut opened = 0;
     for &segment in &segments {
         for sector in 0..LONG as usize / SECTOR {
             let disk = whole.killed();
@@ -206,13 +210,11 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
             segment,
             offset: SEGMENT_HEADER,
         });
-        let (options, mut gaps) = (
-            Options {
-                replay_from,
-                ..long()
-            },
-            0,
-        );
+        let options = Options {
+            replay_from,
+            ..long()
+        };
+        let mut gaps = 0;
         let open =
             Journal::open_damaged(Arc::new(disk.clone()), options, |_| Ok(()), |_| gaps += 1);
         drop(open.unwrap());

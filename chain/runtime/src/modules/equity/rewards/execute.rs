@@ -62,7 +62,8 @@ pub(super) fn count_fees(
         let cap = share(context, of_treasury.saturating_sub(2), &MAX_REBATE);
         period.trade_reward = period.trade_reward.saturating_add(cap);
         Earnings::update(context, account, |own| {
-            (own.fees, own.period) = (own.fees.saturating_add(units), number);
+            own.fees = own.fees.saturating_add(units);
+            own.period = number;
             own.community
         })
     };

@@ -262,10 +262,8 @@ pub(super) fn pay_period(
     let mut rest = period.storage_reward;
     for node in &mut nodes {
         node.reward = portion(rest, score(node), scores);
-        (rest, scores) = (
-            rest.saturating_sub(node.reward),
-            scores.saturating_sub(score(node)),
-        );
+        rest = rest.saturating_sub(node.reward);
+        scores = scores.saturating_sub(score(node));
         if let Some(account) = node.account.filter(|_| node.reward > 0) {
             Earnings::update(context, &account, |own| {
                 own.claimable = own.claimable.saturating_add(node.reward)

@@ -25,7 +25,8 @@ pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
     for (account, own) in attendance {
         let units = portion(due.saturating_sub(paid), own, calls);
         pay(context, &pot, &account, asset, units)?;
-        (paid, calls) = (paid.saturating_add(units), calls.saturating_sub(own));
+        paid = paid.saturating_add(units);
+        calls = calls.saturating_sub(own);
     }
     context.put(&PAID, &(), &paid);
     Request::ClearAttendance.send(context, GOV_MODULE)?;

@@ -90,10 +90,8 @@ pub(super) fn reverse(
         if taken > 0 {
             context.reclaim(&account, asset, taken)?;
         }
-        (missing, card.forwarded) = (
-            missing.saturating_sub(taken),
-            card.forwarded.saturating_sub(taken),
-        );
+        missing = missing.saturating_sub(taken);
+        card.forwarded = card.forwarded.saturating_sub(taken);
     }
     card.debt = add(card.debt, missing)?;
     Ok(())

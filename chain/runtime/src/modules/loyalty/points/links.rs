@@ -75,7 +75,8 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
                         card.balance,
                     )?;
                 }
-                (card.account, card.forwarded) = (Some(account), 0);
+                card.account = Some(account);
+                card.forwarded = 0;
             }
             card.offered = card.offered.filter(|offered| *offered != account);
             let units = std::mem::take(&mut card.balance);
@@ -122,10 +123,8 @@ pub(super) fn give_back(
         |context, card| {
             ensure(card.account == Some(account), Error::NoLink)?;
             context.transfer((&account, &custody), asset, units)?;
-            (card.balance, card.forwarded) = (
-                add(card.balance, units)?,
-                card.forwarded.saturating_sub(units),
-            );
+            card.balance = add(card.balance, units)?;
+            card.forwarded = card.forwarded.saturating_sub(units);
             Ok(())
         },
     )?;

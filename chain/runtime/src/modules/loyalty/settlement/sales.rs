@@ -39,10 +39,8 @@ pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
         match lines.iter_mut().find(|line| line.kind == kind) {
             _ if units == 0 => {}
             Some(line) => {
-                (line.count, line.units) = (
-                    line.count.saturating_add(1),
-                    line.units.saturating_add(units),
-                )
+                line.count = line.count.saturating_add(1);
+                line.units = line.units.saturating_add(units);
             }
             None => lines.push(Line {
                 kind,

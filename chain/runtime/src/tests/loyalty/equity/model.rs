@@ -337,7 +337,8 @@ impl Model {
         for (who, units) in TRADERS.into_iter().zip(shares) {
             *self.accrued.entry(who).or_default() += released * units as f64 / total;
         }
-        (self.now, self.pending.0) = (now, pending - released);
+        self.now = now;
+        self.pending.0 = pending - released;
         let vested = Allocation::ALL[..7]
             .iter()
             .map(|allocation| i128::from(allocation.due(self.listed, now)));

@@ -157,7 +157,8 @@ fn measure(folder: &Path) -> std::io::Result<Disk> {
     let removed = std::fs::remove_file(&path);
     let times = times?;
     removed?;
-    let (free, size) = (volume::free_bytes(folder)?, volume::size(folder)?);
+    let free = volume::free_bytes(folder)?;
+    let size = volume::size(folder)?;
     let kind = rustix::fs::statfs(folder)?.f_type as u64;
     Ok(Disk {
         sync: times[WRITES / 2],

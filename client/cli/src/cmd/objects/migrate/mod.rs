@@ -151,10 +151,8 @@ fn warn_of_derived_files(snapshot: &Snapshot) -> Result<(), Failure> {
 
 impl Migration {
     fn new(old: OldCluster, new: Client, snapshot: Snapshot) -> Result<Self, Failure> {
-        let (pools, buckets) = (
-            snapshot.pools().map_err(unreadable)?,
-            snapshot.buckets().map_err(unreadable)?,
-        );
+        let pools = snapshot.pools().map_err(unreadable)?;
+        let buckets = snapshot.buckets().map_err(unreadable)?;
         let mut staging = BTreeMap::new();
         for pool in &pools {
             let name = BucketName::new(format!(
@@ -333,9 +331,11 @@ impl Migration {
         report: &mut Report,
     ) -> Result<(), Failure> {
         let shown = Shown::new("migrate", report.bytes, true, context.quiet);
-        let (progress, mut done) = (shown.callback(), 0);
+        let progress = shown.callback();
+        let mut done = 0;
         let start = |file: OldFile| {
-            let (old, new) = (self.old.clone(), self.new.clone());
+            let old = self.old.clone();
+            let new = self.new.clone();
             let buckets: Vec<_> = file
                 .pools
                 .iter()
@@ -416,7 +416,8 @@ impl Migration {
                     .await?;
                 // Purging each name instead would add a line per file to the audit log.
                 let remove = |name| {
-                    let (new, bucket) = (self.new.clone(), bucket.clone());
+                    let new = self.new.clone();
+                    let bucket = bucket.clone();
                     async move { Ok(new.remove(bucket, name, Condition::None, false).await?) }
                 };
                 for_each(page.into_iter().map(|entry| Ok(entry.name)), 32, remove, Ok).await?;

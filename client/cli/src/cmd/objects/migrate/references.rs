@@ -124,7 +124,8 @@ async fn import_versions(
             removed_ms,
             due_ms,
         } = record;
-        let (bucket, name) = (bucket.clone(), name.clone());
+        let bucket = bucket.clone();
+        let name = name.clone();
         import(
             &new,
             file,
@@ -146,7 +147,8 @@ async fn versions_of(
     bucket: &BucketName,
     name: &ObjectName,
 ) -> Result<Vec<TrashRecord>, ClientError> {
-    let (mut found, mut after) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut after = None;
     loop {
         // A name sorts before all longer names that start with it.
         let (page, more) = new

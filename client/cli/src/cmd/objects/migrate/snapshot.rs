@@ -117,7 +117,8 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<Pair>> {
     if key_length.max(value_length) > MAX_FIELD {
         return Err(invalid("a record is too long"));
     }
-    let (mut key, mut value) = (vec![0; key_length as usize], vec![0; value_length as usize]);
+    let mut key = vec![0; key_length as usize];
+    let mut value = vec![0; value_length as usize];
     reader.read_exact(&mut key)?;
     reader.read_exact(&mut value)?;
     Ok(Some((key, value)))
@@ -149,7 +150,8 @@ impl Snapshot {
     /// 3 snapshot.
     pub(super) fn open(path: &Path) -> io::Result<Option<Self>> {
         let mut file = File::open(path)?;
-        let (head, cluster) = (read_array::<12>(&mut file)?, read_array(&mut file)?);
+        let head = read_array::<12>(&mut file)?;
+        let cluster = read_array(&mut file)?;
         if head[..] != [MAGIC, &VERSION.to_le_bytes()].concat() {
             return Ok(None);
         }

@@ -20,7 +20,8 @@ pub(super) async fn for_each<
     start: impl Fn(I) -> F,
     mut finish: impl FnMut(T) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let (mut items, mut running) = (items.fuse(), JoinSet::new());
+    let mut items = items.fuse();
+    let mut running = JoinSet::new();
     loop {
         while running.len() < limit
             && let Some(item) = items.next()

@@ -80,7 +80,8 @@ pub(super) struct Files {
 
 impl Files {
     pub(super) fn new(job: &Arc<Job>) -> Self {
-        let ((sender, pages), job) = (mpsc::channel(1), job.clone());
+        let (sender, pages) = mpsc::channel(1);
+        let job = job.clone();
         drop(wmall_tasks::blocking(move || {
             let mut walk = Walk::new(&job.directory, &job.filter);
             while sender
@@ -137,7 +138,8 @@ impl Comparison {
     pub(super) async fn next(&mut self) -> Result<Option<Pair>, Failure> {
         self.files.has_next().await?;
         self.objects.has_next().await?;
-        let (files, objects) = (&mut self.files.page, &mut self.objects.page);
+        let files = &mut self.files.page;
+        let objects = &mut self.objects.page;
         let names = [
             files.front().map(|(name, _)| name),
             objects.front().map(|(name, _)| name),

@@ -87,10 +87,12 @@ pub(super) fn cid(
 }
 
 fn cid_of(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Option<FileId>> {
-    let (mut chunks, mut buffer) = (Vec::new(), vec![0; size.min(BUFFER_BYTES) as usize]);
+    let mut chunks = Vec::new();
+    let mut buffer = vec![0; size.min(BUFFER_BYTES) as usize];
     let mut left = size;
     while left > 0 {
-        let (mut hasher, mut in_chunk) = (blake3::Hasher::new(), left.min(chunk_size.into()));
+        let mut hasher = blake3::Hasher::new();
+        let mut in_chunk = left.min(chunk_size.into());
         left -= in_chunk;
         while in_chunk > 0 {
             let part = &mut buffer[..in_chunk.min(BUFFER_BYTES) as usize];

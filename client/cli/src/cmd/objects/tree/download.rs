@@ -37,7 +37,8 @@ pub(super) async fn pass(
     } else {
         move_obstacles(job, workers, removals).await?
     };
-    let (mut comparison, mut files) = (Comparison::new(job), Parents::default());
+    let mut comparison = Comparison::new(job);
+    let mut files = Parents::default();
     if comparison.objects.has_next().await? && !job.dry_run {
         create_directory(&job.directory)?;
     }
@@ -183,7 +184,9 @@ async fn remove_extra(
 }
 
 async fn remove_file(job: &Job, workers: &Workers, name: String) {
-    let (root, path, dry_run) = (job.directory.clone(), name.clone(), job.dry_run);
+    let root = job.directory.clone();
+    let path = name.clone();
+    let dry_run = job.dry_run;
     let removed = job
         .blocking(move || {
             protect(&root.join(&path))?;
@@ -295,7 +298,8 @@ async fn update(
         }
         download => download?,
     };
-    let (root, size) = (job.directory.clone(), download.length());
+    let root = job.directory.clone();
+    let size = download.length();
     let failed = |error: io::Error| match error.kind() {
         io::ErrorKind::IsADirectory => {
             Failure::check("name_conflict", "a local directory has this name")

@@ -116,11 +116,9 @@ pub(super) struct Job {
 
 impl Job {
     pub(super) fn new(client: Client, directory: PathBuf, remote: Remote) -> Self {
-        let (filter, put, threads) = (
-            Filter::default(),
-            PutOptions::default(),
-            Semaphore::new(MAX_THREADS),
-        );
+        let filter = Filter::default();
+        let put = PutOptions::default();
+        let threads = Semaphore::new(MAX_THREADS);
         Self {
             client,
             directory,
@@ -232,7 +230,8 @@ impl Job {
         chunk_size: u32,
         keys: Option<SealKeys>,
     ) -> bool {
-        let (path, size) = (path.to_path_buf(), object.size);
+        let path = path.to_path_buf();
+        let size = object.size;
         let cid = self
             .blocking(move || content::cid(&content::open(&path)?, size, chunk_size, keys))
             .await;
@@ -315,7 +314,8 @@ impl Workers {
         let bytes = size.unwrap_or(0).saturating_mul(2).min(MEMORY_BYTES / 2) as u32;
         let memory = self.memory.clone().acquire_many_owned(bytes).await;
         self.report.check()?;
-        let (report, meter) = (self.report.clone(), self.report.meter());
+        let report = self.report.clone();
+        let meter = self.report.meter();
         let work = work(name.clone(), meter.clone());
         let working = async move {
             report.record(name, work.await);

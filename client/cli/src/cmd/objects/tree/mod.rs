@@ -100,10 +100,12 @@ pub(crate) async fn put_files(
             files.iter().map(|(_, file)| size(file)).sum(),
         );
         for (name, file) in files {
-            let (job, size) = (job.clone(), size(&file));
+            let job = job.clone();
+            let size = size(&file);
             let unfinished = unfinished.clone();
             let work = |name: String, meter| async move {
-                let ((path, stamp), object) = (file?, Some(job.remote.object(&name)?));
+                let (path, stamp) = file?;
+                let object = Some(job.remote.object(&name)?);
                 upload::upload(
                     &job,
                     &unfinished,
@@ -292,8 +294,12 @@ async fn pass(
 }
 
 async fn count(job: Arc<Job>, report: Arc<Report>, direction: Direction) -> Result<(), Failure> {
-    let (mut files, mut bytes) = (0, 0u64);
-    let mut add = |size| (files, bytes) = (files + 1, bytes.saturating_add(size));
+    let mut files = 0;
+    let mut bytes = 0u64;
+    let mut add = |size| {
+        files = files + 1;
+        bytes = bytes.saturating_add(size);
+    };
     if direction == Direction::Upload {
         let mut all = Files::new(&job);
         while let Some((_, local)) = all.next().await? {

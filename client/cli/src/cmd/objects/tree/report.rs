@@ -142,13 +142,11 @@ struct State {
 impl Report {
     pub(super) fn new(format: Format, dry_run: bool, quiet: bool) -> Arc<Self> {
         let plan = dry_run.then(|| (Listing::new(format, &["action", "name"]), Vec::new()));
-        let (bar, state) = (
-            Shown::new("", 0, true, quiet || dry_run),
-            Mutex::new(State {
-                plan,
-                ..State::default()
-            }),
-        );
+        let bar = Shown::new("", 0, true, quiet || dry_run);
+        let state = Mutex::new(State {
+            plan,
+            ..State::default()
+        });
         Arc::new(Self {
             bar,
             state,
@@ -172,7 +170,8 @@ impl Report {
 
     /// Returns the progress callback for one file.
     pub(super) fn meter(self: &Arc<Self>) -> Progress {
-        let (report, reached) = (self.clone(), AtomicU64::new(0));
+        let report = self.clone();
+        let reached = AtomicU64::new(0);
         Arc::new(move |bytes| {
             report
                 .bar

@@ -85,8 +85,9 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
         ..PutOptions::default()
     };
     let mut job = upload_job(context, directory, remote, options).await?;
-    (job.filter, job.dry_run, job.matches) =
-        (args.filter, args.dry_run, args.watch.then(Matches::default));
+    job.filter = args.filter;
+    job.dry_run = args.dry_run;
+    job.matches = args.watch.then(Matches::default);
     if args.purge_grown && !args.dry_run {
         // An empty purge checks the scope.
         let allowed = job
@@ -179,7 +180,8 @@ async fn watch(
     delete: Option<Limit>,
     interval: Duration,
 ) -> Result<(), Failure> {
-    let (mut failures, mut error) = (None, None);
+    let mut failures = None;
+    let mut error = None;
     loop {
         let begun = Instant::now();
         job.matches.iter().for_each(Matches::start_pass);
@@ -209,7 +211,8 @@ async fn watch(
         } else {
             begun.elapsed()
         };
-        (failures, error) = (Some(summary.problems()), reason);
+        failures = Some(summary.problems());
+        error = reason;
         tokio::time::sleep(interval.max(idle_pass)).await;
     }
 }

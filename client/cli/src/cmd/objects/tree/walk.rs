@@ -50,10 +50,8 @@ impl<'a> Walk<'a> {
         let mut paths = Vec::new();
         for entry in std::fs::read_dir(self.root.join(directory))? {
             let entry = entry?;
-            let (name, is_directory) = (
-                entry.file_name(),
-                entry.file_type().is_ok_and(|kind| kind.is_dir()),
-            );
+            let name = entry.file_name();
+            let is_directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
             let text = name.to_string_lossy();
             // With its slash, a directory sorts where the names of its objects do.
             let path = format!("{directory}{text}{}", if is_directory { "/" } else { "" });
@@ -153,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_directory_that_is_replaced_midway_fails_as_a_whole() {
-        let (parent, filter) = (tempfile::tempdir().unwrap(), Filter::default());
+        let parent = tempfile::tempdir().unwrap();
+        let filter = Filter::default();
         let root = parent.path().join("root");
         std::fs::create_dir(&root).unwrap();
         ["a", "b", "c"]

@@ -89,8 +89,8 @@ impl Model {
     }
 
     fn enter(&mut self, at: usize, state: OrderState, days: Option<u64>) {
-        (self.deals[at].state, self.deals[at].deadline) =
-            (state, days.map_or(u64::MAX, |days| self.now + days * DAY));
+        self.deals[at].state = state;
+        self.deals[at].deadline = days.map_or(u64::MAX, |days| self.now + days * DAY);
     }
 
     fn refund(&mut self, at: usize, units: [i64; 3]) {
@@ -99,7 +99,8 @@ impl Model {
         let value = (0..3)
             .map(|good| units[good] * deal.prices[good])
             .sum::<i64>();
-        (deal.kept, deal.returning) = ([0, 1, 2].map(|good| deal.kept[good] - units[good]), [0; 3]);
+        deal.kept = [0, 1, 2].map(|good| deal.kept[good] - units[good]);
+        deal.returning = [0; 3];
         deal.escrow -= value;
         self.add(buyer, POINT, value);
     }
@@ -145,10 +146,8 @@ impl Model {
             .max()
         {
             Some(days) => {
-                (deal.state, deal.deadline) = (
-                    Received,
-                    *deal.received.get_or_insert(self.now) + days * DAY,
-                )
+                deal.state = Received;
+                deal.deadline = *deal.received.get_or_insert(self.now) + days * DAY;
             }
             None => self.close(at),
         }
@@ -274,10 +273,8 @@ impl Model {
                 });
                 let units = amounts.map(|units| units / 2);
                 need!(deal.returns < 8 && (0..3).all(|good| units[good] <= allowed[good]));
-                (self.deals[at].returning, self.deals[at].returns) = (
-                    if units == [0; 3] { allowed } else { units },
-                    deal.returns + 1,
-                );
+                self.deals[at].returning = if units == [0; 3] { allowed } else { units };
+                self.deals[at].returns = deal.returns + 1;
                 self.deals[at].returning_since = Some(self.now);
                 self.enter(at, Returning, Some(14));
             }
@@ -294,7 +291,8 @@ impl Model {
                 let refund = amounts[0] * 9000;
                 let penalty = amounts[1] * 700;
                 need!(refund.max(penalty) <= deal.escrow);
-                (self.deals[at].escrow, self.stake) = (deal.escrow - refund, self.stake - penalty);
+                self.deals[at].escrow = deal.escrow - refund;
+                self.stake = self.stake - penalty;
                 self.add(deal.buyer, POINT, refund);
                 self.close(at);
             }
@@ -510,8 +508,8 @@ fn new_bid(Operation { amounts, .. }: Operation) -> i64 {
 fn listing(good: usize, price: i64, stock: u32) -> Body {
     let (sku, days, limit) = GOODS[good];
     let mut listing = product(sku, price as u64, stock);
-    (listing.details.return_days, listing.variants[0].limit) =
-        (days as u16, limit.map(|limit| limit as u32));
+    listing.details.return_days = days as u16;
+    listing.variants[0].limit = limit.map(|limit| limit as u32);
     list(TEA, vec![listing])
 }
 

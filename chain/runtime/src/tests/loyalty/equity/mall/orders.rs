@@ -492,11 +492,9 @@ pub(super) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
     let skus = Vec::from_iter((0..mall::MAX_LINES).map(|number| format!("{number:032}")));
     let costly = |sku: &String| {
         let mut listing = product(sku, 1, 9);
-        (
-            listing.details.category,
-            listing.variants[0].name,
-            listing.variants[0].limit,
-        ) = (sku.clone(), sku.clone(), Some(9));
+        listing.details.category = sku.clone();
+        listing.variants[0].name = sku.clone();
+        listing.variants[0].limit = Some(9);
         listing
     };
     let listings = Vec::from_iter(

@@ -5,7 +5,8 @@ use crate::mall::{Auction, Category, Group, Report, Results, Search};
 
 fn named(code: &str, name: &str, category: &str) -> Listing {
     let mut listing = product(code, 100, 100);
-    (listing.details.name, listing.details.category) = (name.into(), category.into());
+    listing.details.name = name.into();
+    listing.details.category = category.into();
     listing
 }
 
@@ -92,7 +93,8 @@ fn a_listing_updates_a_product_and_keeps_its_other_variants() {
     let mut chain = Chain::with_shops();
     chain.ok(ALICE, order(purchase(&[("mug", 3)])));
     let mut large = named("mug", "Mug", "Kitchen");
-    (large.variants[0].sku, large.details.return_days) = ("mug-xl".into(), 30);
+    large.variants[0].sku = "mug-xl".into();
+    large.details.return_days = 30;
     chain.ok(TEA, list(TEA, vec![large.clone()]));
     chain.ok(
         BOB,
