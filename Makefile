@@ -124,9 +124,9 @@ check-scripts: sdk-tools
 	  tests/vectors/protocol_5.py client/python
 	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TARGET)/mypy src examples ../../tests/ci ../../tests/compat
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
-	client/js/node_modules/.bin/tsc -p client/js/app
-	client/js/app/build.sh target/app
-	@for file in target/app/*; do cmp -s $$file client/explorer/assets/app/$${file##*/} || { echo "$${file##*/} is out of date; run \`make app\`" >&2; exit 1; }; done
+	client/js/node_modules/.bin/tsc -p client/web/app
+	client/web/app/build.sh target/app
+	@for file in target/app/*; do cmp -s $$file client/web/explorer/assets/app/$${file##*/} || { echo "$${file##*/} is out of date; run \`make app\`" >&2; exit 1; }; done
 	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/compat tests/releases tests/browser/*.mjs client/contracts
 	client/js/node_modules/.bin/tsc -p client/contracts
 	node client/contracts/build.mjs target/contracts
@@ -163,7 +163,7 @@ codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust t
 	$(TARGET)/debug/wmall-codegen
 
 app: sdk-tools ## Bundle the phone wallet and the till screen into the explorer's assets
-	client/js/app/build.sh client/explorer/assets/app
+	client/web/app/build.sh client/web/explorer/assets/app
 
 contracts: sdk-tools ## Compile the example contracts and the Solidity contracts
 	node client/contracts/build.mjs client/contracts/build
@@ -206,9 +206,9 @@ soak-tests:
 soak-ipv6:
 	WMALL_DEVNET_IP=::1 $(RUN) --profile all --run-ignored all --test cluster
 soak-power:
-	WMALL_CUTS=$(CUTS) $(SOAK) power::fifty
+	WMALL_CUTS=$(CUTS) $(SOAK) power_loss::fifty
 soak-linearizable:
-	WMALL_RUNS=$(ROUNDS) $(SOAK) linearizable::
+	WMALL_RUNS=$(ROUNDS) $(SOAK) linearizability::
 soak-kills:
 	WMALL_KILLS=$(ROUNDS) $(SOAK) chain::acknowledged
 soak-store: program

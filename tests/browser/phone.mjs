@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { axe, browser, explorer, problems } from "./driver.mjs";
 
-const source = readFileSync(new URL("../../client/js/app/zh.ts", import.meta.url), "utf8");
+const source = readFileSync(new URL("../../client/web/app/zh.ts", import.meta.url), "utf8");
 const CHINESE = JSON.parse(source.slice(source.indexOf("{")).replace(/,\s*};\s*$/, "}"));
 const PASSPHRASE = "correct 马 battery";
 // Passkeys need a host name.

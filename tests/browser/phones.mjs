@@ -18,7 +18,7 @@ function openShop() {
   const stampCard = new URL("../../client/contracts/build/stamp-card.wasm", import.meta.url).pathname;
   owner("contract", "deploy", stampCard, "1", "9", "1", "--name", "Stamps 集点卡");
   owner("points", "secret", "-O", `${net}/member.secret`);
-  writeFileSync(`${net}/tea.png`, readFileSync(new URL("../../client/explorer/assets/app/icon.png", import.meta.url)));
+  writeFileSync(`${net}/tea.png`, readFileSync(new URL("../../client/web/explorer/assets/app/icon.png", import.meta.url)));
   const rows = "6901,Green tea 龙井绿茶,Tea,0.50,99,<b>Picked</b> in spring,tea.png\n6902,Green table 绿色茶几,Home,80.00,2,,";
   writeFileSync(`${net}/catalogue.csv`, `sku,name,category,price,stock,description,image\n${rows}`);
   owner("mall", "import", `${net}/catalogue.csv`, "--bucket", "products");

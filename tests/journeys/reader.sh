@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Helpers with which the journeys in this directory follow the documentation. tests/tests/readme.rs runs each
+# Helpers with which the journeys in this directory follow the documentation. tests/tests/guides.rs runs each
 # journey in an empty directory that holds the table `commands`. A machine is a directory and a loopback address.
 set -euo pipefail
 exec 2>&1 </dev/null

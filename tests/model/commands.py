@@ -25,10 +25,10 @@ EXCUSED = {
         node maintenance, node set""",
     "acts only on an empty disk or pool": "disk rm, pool rm",
     "needs a spare disk, and then is a drain": "disk replace",
-    "needs a lying disk, as in tests/tests/lying.rs": "disk release",
-    "changes the Raft membership, as in tests/tests/metadata.rs": """meta member add, meta member rm,
+    "needs a lying disk, as in tests/tests/faults/byzantine_data_nodes.rs": "disk release",
+    "changes the Raft membership, as in tests/tests/operations/metadata_nodes.rs": """meta member add, meta member rm,
         meta member set-address, meta recover""",
-    "needs a cluster of format 1, as in tests/tests/migrate.rs": "migrate",
+    "needs a cluster of format 1, as in tests/tests/releases/migrate.rs": "migrate",
 }
 
 

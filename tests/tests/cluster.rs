@@ -9,54 +9,20 @@
     clippy::too_many_lines
 )]
 
-mod accounting;
-mod addresses;
 mod archive;
-mod batches;
-mod capacity;
 mod chain;
-mod clock;
-mod commands;
-mod crash;
-mod dashboard;
-mod deletion;
-mod directories;
-mod disk_faults;
-mod drain;
-mod errors;
-mod flood;
-mod fuzz_regressions;
+mod cli;
+mod faults;
 mod gateway;
-mod grants;
-mod heal;
-mod health;
-mod hostile;
-mod identity;
-mod input;
-mod insight;
-mod lifecycle;
-mod linearizable;
-mod lying;
-mod metadata;
-mod migrate;
-mod mirror;
+mod guides;
 mod model;
 mod monitoring;
-mod operate;
-mod power;
-mod protocol;
-mod put_back;
-mod readme;
-mod real_data;
-mod rebuild;
+mod network;
+mod objects;
+mod operations;
 mod releases;
-mod round_trip;
-mod scrub;
-mod second_death;
-mod striped;
-mod survive;
-mod upgrade;
-mod wan;
+mod repair;
+mod security;
 
 #[test]
 #[ignore = "manual: the entry point of the faulty nodes that other tests start"]

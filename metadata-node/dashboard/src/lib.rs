@@ -53,7 +53,7 @@ pub use wmall_pages::{
 
 /// The style sheet, served at [`STYLE_PATH`].
 pub const STYLE: &str = concat!(
-    include_str!("../../../client/pages/assets/style.css"),
+    include_str!("../../../client/web/pages/assets/style.css"),
     include_str!("../dashboard.css")
 );
 

@@ -1,2 +1,0 @@
-// Built from client/js/app by "make app". The licences of its libraries are in licences.txt.
-var i=["","till","main.js","style.css","icon.png"].map(e=>`/app/${e}`);async function a(e){let t=await caches.open("app"),s=await t.match(e,{ignoreVary:!0}),r=fetch(e).then(async n=>n.ok?(await t.put(e,n.clone()).catch(()=>{}),n):s??n);return s?Promise.race([r.catch(()=>s),new Promise(n=>setTimeout(n,4e3,s))]):r}addEventListener("install",e=>e.waitUntil(Promise.all(i.map(a))));addEventListener("fetch",e=>{let{pathname:t}=new URL(e.request.url);i.includes(t)&&e.respondWith(a(t))});

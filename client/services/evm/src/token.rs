@@ -1,0 +1,226 @@
+//! Calls of Token.sol.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::evm::{Bridge, EvmAddress, Mandate, Outbound, Token};
+use wmall_ledger::json::Decimal;
+use wmall_ledger::{AccountId, TransactionId};
+
+use crate::abi::Value::{self, Word};
+use crate::abi::{address, bytes, call, encode, to_number, uint};
+use crate::error::{EvmError, Result, invalid};
+use crate::messages::signer_words;
+use crate::node::{At, Mined, Node};
+use crate::wallet::Wallet;
+
+/// The ERC-20 contract, on a node of the right chain.
+pub struct TokenContract<'a> {
+    node: &'a Node,
+    address: EvmAddress,
+}
+
+/// The token's state in one block. Amounts are in units of WMALL.
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TokenStatus {
+    /// The number of its committee.
+    pub committee: u64,
+    /// The hash of that committee and its limits.
+    pub mandate: Hex,
+    /// Whether mints and burns are stopped.
+    pub is_paused: bool,
+    /// The number of pauses so far.
+    pub pauses: u64,
+    /// The number of burns so far.
+    pub burns: u64,
+    /// The sum of all mints.
+    #[serde(with = "Decimal")]
+    pub minted: u64,
+    /// The tokens that exist.
+    #[serde(with = "Decimal")]
+    pub supply: u64,
+}
+
+impl TokenStatus {
+    /// Returns the units that were minted without WMALL on the ledger. Read the ledger after the token.
+    pub fn unbacked(&self, bridge: &Bridge) -> u64 {
+        self.minted
+            .saturating_sub(bridge.minted.saturating_add(bridge.pending))
+    }
+}
+
+fn signers(mandate: &Mandate) -> Value {
+    Value::Dynamic(mandate.signers.len(), signer_words(mandate))
+}
+
+fn creation(ledger: [u8; 32], mandate: &Mandate) -> Vec<u8> {
+    let arguments = encode(&[
+        Word(ledger),
+        signers(mandate),
+        uint(mandate.daily_limit),
+        uint(mandate.minimum),
+    ]);
+    [
+        &include_bytes!("../../../contracts/build/Token.bin")[..],
+        &arguments,
+    ]
+    .concat()
+}
+
+impl<'a> TokenContract<'a> {
+    /// Checks that the node serves the token's chain.
+    pub async fn open(node: &'a Node, token: &Token) -> Result<Self> {
+        node.check_chain(token.evm_chain).await.map(|()| Self {
+            node,
+            address: token.address,
+        })
+    }
+
+    /// Creates a token with its first committee, and returns the hash for [`Self::deployed`].
+    pub async fn deploy(wallet: &Wallet, ledger: [u8; 32], mandate: &Mandate) -> Result<Hex> {
+        Ok(wallet.send(None, creation(ledger, mandate)).await?.hash)
+    }
+
+    /// Returns the token that a transaction has created, if it has this release's code and this committee. The code at the
+    /// address would not suffice, because another constructor could have planted balances.
+    pub async fn deployed(
+        node: &Node,
+        hash: Hex,
+        ledger: [u8; 32],
+        mandate: &Mandate,
+    ) -> Result<Token> {
+        let address = node
+            .mined(hash)
+            .await?
+            .and_then(|mined| mined.created)
+            .ok_or(EvmError::NoContract)?;
+        if node.input_of(hash).await? != creation(ledger, mandate) {
+            return Err(invalid(
+                "the token was deployed with other code, signers or limits, or for another ledger",
+            ));
+        }
+        Ok(Token {
+            evm_chain: node.chain_id().await?,
+            address,
+            deployment: hash.0,
+        })
+    }
+
+    /// Returns the token's state.
+    pub async fn status(&self, at: At) -> Result<TokenStatus> {
+        let words = self
+            .node
+            .view(self.address, call("status()", &[]), at)
+            .await?;
+        let [committee, _, paused, pauses, burns, minted, supply] = words.map(to_number);
+        Ok(TokenStatus {
+            committee,
+            mandate: Hex(words[1]),
+            is_paused: paused != 0,
+            pauses,
+            burns,
+            minted,
+            supply,
+        })
+    }
+
+    /// Whether a transfer is minted.
+    pub async fn is_minted(&self, id: TransactionId, at: At) -> Result<bool> {
+        Ok(self
+            .node
+            .view(self.address, call("minted(bytes32)", &[Word(id.0)]), at)
+            .await?
+            != [[0; 32]])
+    }
+
+    /// Returns the recipient and the units of a burn.
+    pub async fn burnt(&self, number: u64, at: At) -> Result<(AccountId, u64)> {
+        let [to, units] = self
+            .node
+            .view(self.address, call("burns(uint256)", &[uint(number)]), at)
+            .await?;
+        Ok((AccountId(to), to_number(units)))
+    }
+
+    /// Returns the number of a transaction's burn. It can change until the block is final.
+    pub fn burn_in(&self, mined: &Mined) -> Option<u64> {
+        mined.number_in(self.address, "Burnt(uint256,bytes32,uint64)")
+    }
+
+    async fn send(&self, wallet: &Wallet, function: &str, arguments: &[Value]) -> Result<Mined> {
+        // A call of an address without code would succeed.
+        self.status(At::Latest).await?;
+        wallet
+            .send(Some(self.address), call(function, arguments))
+            .await
+    }
+
+    /// Mints a transfer with a quorum's signatures, in the order of their signers.
+    pub async fn mint(
+        &self,
+        wallet: &Wallet,
+        transfer: &Outbound,
+        signatures: Vec<u8>,
+    ) -> Result<Mined> {
+        let Outbound {
+            id,
+            to,
+            units,
+            deadline_s,
+            ..
+        } = *transfer;
+        let arguments = [
+            Word(id.0),
+            address(to),
+            uint(units),
+            uint(deadline_s),
+            bytes(signatures),
+        ];
+        self.send(
+            wallet,
+            "mint(bytes32,address,uint64,uint64,bytes)",
+            &arguments,
+        )
+        .await
+    }
+
+    /// Burns the wallet's tokens for an account of the ledger.
+    pub async fn burn(&self, wallet: &Wallet, to: AccountId, units: u64) -> Result<Mined> {
+        self.send(wallet, "burn(bytes32,uint64)", &[Word(to.0), uint(units)])
+            .await
+    }
+
+    pub(crate) async fn pause(&self, wallet: &Wallet) -> Result<Mined> {
+        self.send(wallet, "pause()", &[]).await
+    }
+
+    pub(crate) async fn resume(&self, wallet: &Wallet, signatures: Vec<u8>) -> Result<Mined> {
+        self.send(wallet, "resume(bytes)", &[bytes(signatures)])
+            .await
+    }
+
+    pub(crate) async fn hand_over(
+        &self,
+        wallet: &Wallet,
+        next: &Mandate,
+        deadline_s: u64,
+        old: Vec<u8>,
+        new: Vec<u8>,
+    ) -> Result<Mined> {
+        let arguments = [
+            signers(next),
+            uint(next.daily_limit),
+            uint(next.minimum),
+            uint(deadline_s),
+            bytes(old),
+            bytes(new),
+        ];
+        self.send(
+            wallet,
+            "handOver(address[],uint64,uint64,uint64,bytes,bytes)",
+            &arguments,
+        )
+        .await
+    }
+}

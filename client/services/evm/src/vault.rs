@@ -1,0 +1,262 @@
+//! Calls of Vault.sol, and the references that tie it to the ledger. Amounts are in units of POINT.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{Hex, parse_amount};
+use wmall_chain_runtime::evm::{EvmAddress, Vault, VaultQuote, keccak};
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_chain_runtime::show_trimmed;
+use wmall_ledger::AccountId;
+use wmall_ledger::json::Decimal;
+
+use crate::abi::Value::Word;
+use crate::abi::{address, call, encode, to_address, to_number, uint};
+use crate::error::{EvmError, Result, Revert, invalid};
+use crate::node::{At, Mined, Node};
+use crate::wallet::Wallet;
+
+/// A gateway's vault, on a node of the right chain.
+pub struct VaultContract<'a> {
+    node: &'a Node,
+    address: EvmAddress,
+}
+
+/// The terms of a new vault.
+pub struct VaultTerms {
+    /// The stablecoin.
+    pub coin: EvmAddress,
+    /// The coins for one POINT, such as `0.14`.
+    pub price: String,
+    /// The account that can take the coins out, and replace the daemon's key.
+    pub owner: EvmAddress,
+    /// The limit of a day's payouts, and of one deposit.
+    pub daily_limit: u64,
+    /// The smallest deposit or withdrawal.
+    pub minimum: u64,
+}
+
+/// A vault's state in one block. Amounts are in units of POINT.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct VaultStatus {
+    /// The gateway's account.
+    pub gateway: AccountId,
+    /// The stablecoin.
+    pub coin: EvmAddress,
+    /// The coins for one POINT.
+    pub price: String,
+    /// The coin's smallest units for a unit of POINT.
+    #[serde(with = "Decimal")]
+    pub rate: u64,
+    /// The EVM address from which the gateway's daemon pays withdrawals.
+    pub operator: EvmAddress,
+    /// The limit of a day's payouts, and of one deposit.
+    #[serde(with = "Decimal")]
+    pub daily_limit: u64,
+    /// The smallest deposit or withdrawal.
+    #[serde(with = "Decimal")]
+    pub minimum: u64,
+    /// The number of deposits so far.
+    pub deposits: u64,
+    /// The worth of its coins.
+    #[serde(with = "Decimal")]
+    pub balance: u64,
+}
+
+/// Returns the id under which a vault pays a withdrawal. Unlike the withdrawal's number, it holds on a successor chain.
+pub fn payout_id(holder: &AccountId, units: u64, reference: &str) -> Hex {
+    Hex(keccak(
+        &[&holder.0[..], &units.to_be_bytes(), reference.as_bytes()].concat(),
+    ))
+}
+
+pub(crate) fn pay_call(id: Hex, to: EvmAddress, units: u64) -> Vec<u8> {
+    call(
+        "pay(bytes32,address,uint64)",
+        &[Word(id.0), address(to), uint(units)],
+    )
+}
+
+/// Returns the decimals of a price that makes each unit of POINT a whole number of the coin's units.
+async fn price_decimals(node: &Node, coin: EvmAddress) -> Result<u8> {
+    match node
+        .view(coin, call("decimals()", &[]), At::Latest)
+        .await?
+        .map(to_number)
+    {
+        [decimals @ 4..=18] => Ok(decimals as u8 - POINT_DECIMALS),
+        _ => Err(invalid("the stablecoin must have 4 to 18 decimals")),
+    }
+}
+
+impl VaultStatus {
+    /// Checks the amount of a deposit or a withdrawal.
+    pub fn check(&self, units: u64) -> Result<()> {
+        if (self.minimum..=self.daily_limit).contains(&units) {
+            return Ok(());
+        }
+        let [least, most] =
+            [self.minimum, self.daily_limit].map(|units| show_trimmed(units, POINT_DECIMALS));
+        Err(invalid(format!(
+            "this gateway takes {least} to {most} POINT at a time"
+        )))
+    }
+}
+
+impl<'a> VaultContract<'a> {
+    /// Checks that the node serves the vault's chain, and that the vault belongs to its gateway.
+    pub async fn open(node: &'a Node, vault: &Vault) -> Result<Self> {
+        node.check_chain(vault.evm_chain).await?;
+        match node
+            .view(vault.address, call("gateway()", &[]), At::Latest)
+            .await?
+            == [vault.gateway.0]
+        {
+            true => Ok(Self {
+                node,
+                address: vault.address,
+            }),
+            false => Err(invalid("the vault belongs to another gateway")),
+        }
+    }
+
+    /// Creates a vault whose daemon has the wallet's key.
+    pub async fn deploy(
+        wallet: &Wallet,
+        gateway: AccountId,
+        terms: &VaultTerms,
+    ) -> Result<(Mined, VaultQuote)> {
+        let VaultTerms {
+            coin,
+            owner,
+            daily_limit,
+            minimum,
+            ..
+        } = *terms;
+        if owner == wallet.key.address() {
+            return Err(invalid("the vault's owner must not be the daemon's key"));
+        }
+        let decimals = price_decimals(&wallet.node, coin).await?;
+        let rate = parse_amount(&terms.price, decimals);
+        let rate =
+            rate.map_err(|why| invalid(format!("the price does not fit this coin: {why}")))?;
+        let arguments = encode(&[
+            Word(gateway.0),
+            address(coin),
+            uint(rate),
+            address(owner),
+            uint(daily_limit),
+            uint(minimum),
+        ]);
+        let code = [
+            &include_bytes!("../../../contracts/build/Vault.bin")[..],
+            &arguments,
+        ]
+        .concat();
+        Ok((
+            wallet.send(None, code).await?,
+            VaultQuote {
+                coin,
+                price: rate,
+                decimals,
+                minimum,
+            },
+        ))
+    }
+
+    /// Returns the vault's state.
+    pub async fn status(&self, at: At) -> Result<VaultStatus> {
+        let [gateway, coin, rate, operator, numbers @ ..] = self
+            .node
+            .view::<8>(self.address, call("status()", &[]), at)
+            .await?;
+        let [daily_limit, minimum, deposits, balance] = numbers.map(to_number);
+        let coin = to_address(coin);
+        let rate = to_number(rate);
+        let price = show_trimmed(rate, price_decimals(self.node, coin).await?);
+        Ok(VaultStatus {
+            gateway: AccountId(gateway),
+            coin,
+            price,
+            rate,
+            operator: to_address(operator),
+            daily_limit,
+            minimum,
+            deposits,
+            balance,
+        })
+    }
+
+    /// Whether the vault has paid a [withdrawal](payout_id).
+    pub async fn is_paid(&self, id: Hex, at: At) -> Result<bool> {
+        Ok(self
+            .node
+            .view(self.address, call("paid(bytes32)", &[Word(id.0)]), at)
+            .await?
+            != [[0; 32]])
+    }
+
+    pub(crate) async fn payouts(&self) -> Result<u64> {
+        self.node
+            .view(self.address, call("payouts()", &[]), At::Latest)
+            .await
+            .map(|[count]| to_number(count))
+    }
+
+    /// Returns the recipient and the units of a deposit.
+    pub async fn deposited(&self, number: u64, at: At) -> Result<(AccountId, u64)> {
+        let [to, units] = self
+            .node
+            .view(self.address, call("deposits(uint256)", &[uint(number)]), at)
+            .await?;
+        Ok((AccountId(to), to_number(units)))
+    }
+
+    /// Returns the number of a transaction's deposit. It can change until the block is final.
+    pub fn deposit_in(&self, mined: &Mined) -> Option<u64> {
+        mined.number_in(self.address, "Deposited(uint256,bytes32,uint64)")
+    }
+
+    /// Approves and deposits the wallet's coins, for `units` of POINT to an account of the ledger.
+    pub async fn deposit(&self, wallet: &Wallet, to: AccountId, units: u64) -> Result<Mined> {
+        let status = self.status(At::Latest).await?;
+        status.check(units)?;
+        let amount = u128::from(units) * u128::from(status.rate);
+        let own = || address(wallet.key.address());
+        let [balance] = self
+            .node
+            .view(
+                status.coin,
+                call("balanceOf(address)", &[own()]),
+                At::Latest,
+            )
+            .await?;
+        if balance[..] < encode(&[uint(amount)])[..] {
+            return Err(EvmError::Reverted(Revert::Underfunded));
+        }
+        let approve = |amount: u128| {
+            wallet.send(
+                Some(status.coin),
+                call(
+                    "approve(address,uint256)",
+                    &[address(self.address), uint(amount)],
+                ),
+            )
+        };
+        let allowance = call(
+            "allowance(address,address)",
+            &[own(), address(self.address)],
+        );
+        // Some coins change an allowance only from zero.
+        if self.node.view(status.coin, allowance, At::Latest).await? != [[0; 32]] {
+            approve(0).await?;
+        }
+        approve(amount).await?;
+        wallet
+            .send(
+                Some(self.address),
+                call("deposit(bytes32,uint64)", &[Word(to.0), uint(units)]),
+            )
+            .await
+    }
+}

@@ -1,0 +1,242 @@
+use wmall_chain_runtime::mall::{Listing, OfferedVariant, Product, Ratings, Stock};
+
+use super::*;
+
+const CLEAN: &str = "sku,product,name,variant,price,stock,limit,cost\n\
+                     g1,green,Thé vert,100 g,4.50,1200,,1.23\n\
+                     g2,green,,250 g,1009.90,3,2,4.56\n\
+                     007,,Mug,,2.55,0,,0.78\n";
+
+fn listings(file: &[u8], current: &[Offer]) -> Result<Vec<Listing>, String> {
+    let read = Catalogue::read(file, &CatalogueColumns::default(), None, None);
+    let planned = read
+        .and_then(|read| plan(&read.rows, current, &Files::default()))
+        .map_err(|why| why.to_string())?;
+    Ok(planned.0.into_iter().map(|(_, listing)| listing).collect())
+}
+
+/// Returns the catalogue that these listings create, with one unit of each variant reserved.
+fn listed(listings: Vec<Listing>) -> Vec<Offer> {
+    let offer = |Listing { details, variants }| {
+        let variants = Vec::from_iter(variants.into_iter().map(|one| {
+            let available = u64::from(one.stock.unwrap()).saturating_sub(1);
+            let stock = Some(Stock {
+                received: available + 1,
+                available,
+                reserved: 1,
+                sold: 0,
+            });
+            OfferedVariant {
+                sku: one.sku,
+                product: 1,
+                name: one.name,
+                price: one.price.unwrap(),
+                limit: one.limit,
+                return_days: 7,
+                available,
+                stock,
+            }
+        }));
+        let skus = variants.iter().map(|one| one.sku.clone()).collect();
+        let product = Product {
+            id: 1,
+            merchant: AccountId([0; 32]),
+            details,
+            skus,
+            ratings: Ratings::default(),
+        };
+        Offer {
+            product,
+            variants,
+            is_for_sale: true,
+            bid: None,
+        }
+    };
+    listings.into_iter().map(offer).collect()
+}
+
+#[test]
+fn saved_and_typed_forms_give_the_same_listings() {
+    let clean = listings(CLEAN.as_bytes(), &[]).unwrap();
+    let prices = Vec::from_iter(
+        clean
+            .iter()
+            .flat_map(|one| &one.variants)
+            .map(|one| (one.sku.as_str(), one.price.unwrap(), one.stock)),
+    );
+    assert_eq!(
+        prices,
+        [
+            ("g1", 45_000, Some(1200)),
+            ("g2", 10_099_000, Some(3)),
+            ("007", 25_500, Some(0))
+        ]
+    );
+    assert_eq!(
+        (
+            clean.len(),
+            clean[0].details.return_days,
+            clean[0].details.name.as_str()
+        ),
+        (2, 7, "Thé vert")
+    );
+    let european = "Prices\r\n\r\nSKU;Product;Name;Variant;Price;Stock;Limit\r\ng1;green;Thé  vert;100 g;4,50 €;1.200;\r\n\
+                    g2;green;Thé vert;250 g;1.009,90 €;3,0;2\r\n'007;;Mug;;2,5499999999999998;0;\r\n;;Total;;;1.203;\r\n";
+    let utf16: Vec<u8> = format!("\u{feff}{}", CLEAN.replace(',', "\t"))
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    for file in [
+        european.as_bytes(),
+        &utf16,
+        format!("{CLEAN}{CLEAN}").as_bytes(),
+    ] {
+        assert_eq!(listings(file, &[]).unwrap(), clean);
+    }
+}
+
+#[test]
+fn only_changes_are_sent_and_empty_cells_change_nothing() {
+    let current = listed(listings(CLEAN.as_bytes(), &[]).unwrap());
+    assert_eq!(listings(CLEAN.as_bytes(), &current).unwrap(), []);
+    let [changed] = &listings(b"sku,price,limit\ng2,8,none\n007,2.55,\n", &current).unwrap()[..]
+    else {
+        panic!()
+    };
+    let variant = &changed.variants[0];
+    assert_eq!(changed.details, current[0].product.details);
+    assert_eq!(
+        (
+            variant.price,
+            variant.limit,
+            variant.stock,
+            variant.name.as_str()
+        ),
+        (Some(80_000), None, None, "250 g")
+    );
+    assert_eq!(
+        listings(b"sku,stock\ng2,9\n", &current).unwrap()[0].variants[0].price,
+        None
+    );
+    assert_eq!(
+        listings(b"sku,description\ng1,\"Green.\nSweet, mild.\"\n", &[]).unwrap_err()[..19],
+        *"line 2: the product"
+    );
+}
+
+#[test]
+fn a_bad_row_is_reported_with_its_line_and_cause() {
+    let current = listed(listings(CLEAN.as_bytes(), &[]).unwrap());
+    let many: String = (0..31)
+        .map(|number| format!("v{number},green,1\n"))
+        .collect();
+    for (file, error) in [
+        (
+            "sku,name\nnew,New\n",
+            "line 2: the SKU \"new\" is new, and has no price",
+        ),
+        (
+            "sku,price\nnew,1\n",
+            "line 2: the product \"new\" is new, and has no name",
+        ),
+        (
+            "sku,price\ng1,1\ng1,2\n",
+            "line 3: line 2 has the SKU \"g1\" with other values",
+        ),
+        (
+            "sku,name\ng1,A\ng2,B\n",
+            "line 3: line 2 gives the same product another name",
+        ),
+        (
+            "sku,product\ng1,black\n",
+            "line 2: the SKU \"g1\" is listed under",
+        ),
+        ("sku,price\ng1,0.00001\n", "line 2: the price is"),
+        ("sku,price\ng1,0\n", "line 2: a price is between"),
+        (
+            "sku;price\ng1;1.234\n",
+            "line 2: the amount \"1.234\" is ambiguous",
+        ),
+        (
+            "sku,stock\ng1,NA\n",
+            "line 2: the stock \"NA\" is not a number",
+        ),
+        ("sku,stock\ng1,-1\n", "line 2: the stock must be"),
+        ("sku,stock\ng1,1.5\n", "line 2: the stock must be"),
+        ("sku,price\n,1\n", "line 2: a SKU has 1 to 32 bytes"),
+        (
+            "sku,price\n4.01E+12,1\n",
+            "line 2: the SKU \"4.01E+12\" is a number that a spreadsheet has rounded",
+        ),
+        (
+            "sku,attributes\ng1,red\n",
+            "line 2: the attribute \"red\" is not NAME=VALUE",
+        ),
+        (
+            "sku,image\ng1,/etc/passwd\n",
+            "line 2: the image \"/etc/passwd\" is not a CID",
+        ),
+        (
+            &format!("sku,product,price\n{many}"),
+            "line 2: the product \"green\" would have more than 32",
+        ),
+        (
+            "code,price\n1,1\n",
+            "line 1: no header has the columns [\"sku\"]",
+        ),
+    ] {
+        let found = listings(file.as_bytes(), &current).unwrap_err();
+        assert!(found.starts_with(error), "{found}");
+    }
+    for (image, error) in [
+        ("Cargo.toml", "is not a PNG"),
+        ("../../../docs/images/explorer.png", "below"),
+    ] {
+        let file = format!("sku,image\ng1,{image}\n");
+        let directory = env!("CARGO_MANIFEST_DIR").into();
+        let read = Catalogue::read(
+            file.as_bytes(),
+            &CatalogueColumns::default(),
+            None,
+            Some(directory),
+        );
+        assert!(read.err().unwrap().to_string().contains(error));
+    }
+}
+
+#[test]
+fn a_listed_sku_is_never_skipped_as_a_total() {
+    let update = Catalogue::read(
+        &b"sku,price\nSUM,7\n"[..],
+        &CatalogueColumns::default(),
+        None,
+        None,
+    )
+    .unwrap();
+    assert!(update.check(&[]).is_ok());
+    assert!(
+        update
+            .check(&listed(
+                listings(b"sku,name,price,stock\nSUM,Game,1,1\n", &[]).unwrap()
+            ))
+            .is_err()
+    );
+}
+
+#[test]
+fn a_column_with_another_role_loses_its_own() {
+    let columns = "sku=stock_code,name=description".parse().unwrap();
+    let read = Catalogue::read(
+        &b"stock_code,description,cost\n1,Globe,2\n"[..],
+        &columns,
+        None,
+        None,
+    )
+    .unwrap();
+    assert_eq!(
+        (read.needs_store, read.rows[0].1.name.as_deref()),
+        (false, Some("Globe"))
+    );
+    assert_eq!(read.totals.ignored_columns, ["cost"]);
+    assert!(Catalogue::read(&b"stock_code,title\n1,Globe\n"[..], &columns, None, None).is_err());
+}

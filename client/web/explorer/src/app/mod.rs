@@ -1,0 +1,248 @@
+//! Serves the phone wallet and the till screen under `/app/`. Their source is in `client/web/app`.
+//!
+//! They keep their keys and verify their proofs on the device. This server signs nothing: it relays their calls to the
+//! validators, and their encrypted messages and delivery addresses to the store.
+
+mod files;
+mod relay;
+
+use std::sync::OnceLock;
+
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use serde_json::{Value, json};
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::mall::{Query, WholeOrder};
+use wmall_client::AddressFile;
+use wmall_ledger::AccountId;
+use wmall_mail::{MailService, challenge, check_response};
+use wmall_runtime::clock::now_ms;
+
+use self::relay::Relay;
+use crate::error::{PageError, Result, denied, invalid, not_found, unavailable};
+use crate::http::Request;
+use crate::pages::mall::storefront;
+use crate::pages::path::parsed;
+use crate::sign_in::{Seal, secret};
+use crate::site::Site;
+
+const CHALLENGE_MS: u64 = 60_000;
+/// The app signs in again by itself, so a replaced key loses its view within this time.
+const SESSION_MS: u64 = 5 * 60_000;
+const MAX_BODY: usize = 128 << 10;
+
+pub(crate) struct App {
+    /// The URLs under which a challenge is valid.
+    origins: Vec<String>,
+    seal: Seal,
+    relay: Relay,
+    pub(crate) mail: OnceLock<MailService>,
+}
+
+impl App {
+    pub(crate) fn new(site: &Site, url: &str) -> Self {
+        // Browsers leave out a default port. Passkeys need a host name, so loopback also counts as `localhost`.
+        let url = url
+            .strip_suffix(if url.starts_with("https") {
+                ":443"
+            } else {
+                ":80"
+            })
+            .unwrap_or(url);
+        let local = url.split_once("://").and_then(|(scheme, host)| {
+            let address = host
+                .parse::<std::net::SocketAddr>()
+                .ok()
+                .filter(|address| address.ip().is_loopback())?;
+            Some(format!("{scheme}://localhost:{}", address.port()))
+        });
+        Self {
+            origins: [url.into()].into_iter().chain(local).collect(),
+            seal: Seal::new(),
+            relay: Relay::new(&site.chain),
+            mail: OnceLock::new(),
+        }
+    }
+
+    fn account(&self, request: &Request) -> Result<Option<AccountId>> {
+        let Some(token) = request
+            .header(header::AUTHORIZATION)
+            .strip_prefix("Bearer ")
+        else {
+            return Ok(None);
+        };
+        let expired = || PageError {
+            status: StatusCode::UNAUTHORIZED,
+            ..denied("the session has ended", "Sign in again.")
+        };
+        self.seal
+            .open("session", token, now_ms())
+            .and_then(|account| account.parse().ok())
+            .map(Some)
+            .ok_or_else(expired)
+    }
+
+    async fn sign_in(&self, site: &Site, request: &Request) -> Result<Value> {
+        let form = request.form().await?;
+        let nonce = self
+            .seal
+            .open("challenge", form.text("ticket"), now_ms())
+            .ok_or_else(|| invalid("the challenge has expired"))?;
+        let signer = self
+            .origins
+            .iter()
+            .find_map(|origin| check_response(&challenge(origin, nonce), form.text("response")));
+        let (account, key) = signer.ok_or_else(|| PageError {
+            code: "bad_config",
+            ..invalid(format!(
+                "this is not a response to a challenge of {}",
+                self.origins[0]
+            ))
+            .hint("Open that URL, or correct the explorer's --url.")
+        })?;
+        if !site.chain.signs_for(&key, &account).await? {
+            return Err(PageError {
+                code: "wrong_key",
+                ..denied(
+                    "this key may not sign for the account",
+                    "Use its current key.",
+                )
+            });
+        }
+        Ok(
+            json!({ "token": self.seal.close("session", &account.to_string(), now_ms() + SESSION_MS) }),
+        )
+    }
+
+    /// Stores the ciphertext that an order cites, so that nobody can store anything else. An empty body deletes it.
+    async fn address(&self, site: &Site, request: &Request, id: u64) -> Result<Value> {
+        let buyer = self
+            .account(request)?
+            .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+        let bytes = request.body(MAX_BODY).await?;
+        let found: Option<WholeOrder> = site
+            .chain
+            .mall(Query::Order {
+                id,
+                party: Some(buyer),
+            })
+            .await?;
+        let order = found
+            .map(|found| found.order)
+            .filter(|order| order.buyer == buyer)
+            .ok_or_else(|| not_found("there is no such order"))?;
+        let delivery = order
+            .delivery
+            .as_ref()
+            .ok_or_else(|| invalid("this order has no address"))?;
+        match (bytes.is_empty(), order.awaits_shipping()) {
+            (true, true) => {
+                return Err(invalid(
+                    "the order is not shipped, so the shop still needs its address",
+                ));
+            }
+            (true, false) => drop(
+                site.required_store()?
+                    .delete_address(&buyer, delivery)
+                    .await?,
+            ),
+            (false, true) => {
+                site.required_store()?
+                    .put_address(&AddressFile::cited(buyer, delivery, bytes.into())?)
+                    .await?
+            }
+            // A late retry must not bring back an address that the shop has deleted.
+            (false, false) => {}
+        }
+        Ok(Value::Null)
+    }
+
+    async fn mail(&self, request: &Request) -> Result<(StatusCode, Value)> {
+        let off = || {
+            unavailable("no_mailbox", "this explorer runs no mailbox service")
+                .hint("Its operator adds --mailbox-bucket.")
+        };
+        let service = self.mail.get().ok_or_else(off)?;
+        let result = if request.is_post {
+            let caller = self
+                .account(request)?
+                .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+            let call = serde_json::from_slice(&request.body(MAX_BODY).await?).map_err(invalid)?;
+            service.serve(caller, call).await
+        } else {
+            service.check().await.map(|()| Value::Null)
+        };
+        Ok(match result {
+            Ok(body) => (StatusCode::OK, body),
+            Err(error) if error.is_temporary() => {
+                (StatusCode::SERVICE_UNAVAILABLE, json!({ "error": error }))
+            }
+            Err(error) => (StatusCode::BAD_REQUEST, json!({ "error": error })),
+        })
+    }
+
+    async fn call(&self, site: &Site, request: &Request, path: &[&str]) -> Result<Value> {
+        match (request.is_post, path) {
+            (false, ["config"]) => {
+                let nonce = format!("{:.32}", secret());
+                Ok(json!({
+                    "chain": Hex::from(site.chain.genesis().id().0),
+                    "validators": site.chain.addresses().len(),
+                    "has_store": site.store.is_some(),
+                    "has_mail": self.mail.get().is_some(),
+                    "time_ms": now_ms(),
+                    "ticket": self.seal.close("challenge", &nonce, now_ms() + CHALLENGE_MS),
+                    "nonce": nonce,
+                }))
+            }
+            (false, ["descriptions", id]) => {
+                let visit = site.visit(None, false).await?;
+                let file = storefront::offer(&visit, parsed(id)?)
+                    .await?
+                    .product
+                    .details
+                    .description;
+                Ok(json!(
+                    storefront::description_text(
+                        &visit,
+                        file.ok_or_else(|| not_found("there is no such page"))?
+                    )
+                    .await
+                ))
+            }
+            (false, ["together", id]) => {
+                let offer = storefront::offer(&site.visit(None, false).await?, parsed(id)?).await?;
+                Ok(json!(site.bought_together(&offer.product).await))
+            }
+            (true, ["session"]) => self.sign_in(site, request).await,
+            (true, ["addresses", order]) => self.address(site, request, parsed(order)?).await,
+            (true, ["rpc", index]) => {
+                let call = request.body(MAX_BODY).await?;
+                self.relay
+                    .call(&site.chain, parsed(index)?, self.account(request)?, &call)
+                    .await
+            }
+            _ => Err(not_found("there is no such page")),
+        }
+    }
+
+    /// Serves the path that follows `/app`.
+    pub(crate) async fn respond(&self, site: &Site, request: &Request, path: &[&str]) -> Response {
+        if let Some(file) = files::respond(request, &path.join("/")) {
+            return file;
+        }
+        let result = match path {
+            ["mail"] => Box::pin(self.mail(request)).await,
+            _ => Box::pin(self.call(site, request, path))
+                .await
+                .map(|body| (StatusCode::OK, body)),
+        };
+        let (status, body) = result.unwrap_or_else(|error| (error.status, error.json()));
+        (
+            status,
+            [(header::CONTENT_TYPE, "application/json")],
+            body.to_string(),
+        )
+            .into_response()
+    }
+}

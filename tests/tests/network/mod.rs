@@ -1,0 +1,5 @@
+//! Tests of addresses, slow links and the RPC protocol.
+
+mod addresses;
+mod rpc;
+mod wan;

@@ -1,0 +1,490 @@
+//! Mirrors between clusters and through MinIO, as docs/guides/mirror.md uses them.
+
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value;
+use wmall_tests::s3::S3;
+use wmall_tests::{Cluster, bytes, wait_until, wmall};
+
+use crate::objects::lifecycle::{LONG, words};
+
+const KEY: &str = "minio-user";
+const SECRET: &str = "a/secret+of=minio";
+
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+struct Minio {
+    s3: S3,
+    _process: Process,
+    _directory: tempfile::TempDir,
+}
+
+impl Minio {
+    fn start(cluster: &Cluster) -> Option<Self> {
+        let directory = tempfile::tempdir().unwrap();
+        let ip = cluster
+            .ops("data-1")
+            .parse::<std::net::SocketAddr>()
+            .unwrap()
+            .ip();
+        let address = wmall_runtime::ports::Ports::new(ip)
+            .take()
+            .unwrap()
+            .to_string();
+        let path = format!(
+            "{}/target/tools/minio/bin:{}",
+            wmall_tests::repository().display(),
+            std::env::var("PATH").unwrap()
+        );
+        let started = Command::new("minio")
+            .args(["server", "--quiet", "--address", &address])
+            .arg(directory.path().join("data"))
+            .envs([
+                ("PATH", &*path),
+                ("MINIO_UPDATE", "off"),
+                ("MINIO_BROWSER", "off"),
+                ("MINIO_CI_CD", "1"),
+                ("MINIO_ROOT_USER", KEY),
+                ("MINIO_ROOT_PASSWORD", SECRET),
+            ])
+            .env("HOME", directory.path())
+            .spawn();
+        let process = Process(
+            started
+                .inspect_err(|_| _ = wmall_tests::skip::unless(false, "minio is not installed"))
+                .ok()?,
+        );
+        let s3 = S3 {
+            address,
+            key: Some((KEY.into(), SECRET.into())),
+            region: "us-east-1",
+        };
+        wait_until("MinIO runs", LONG, || {
+            std::net::TcpStream::connect(&s3.address).is_ok()
+                && s3.call("PUT /offsite").status == 200
+        });
+        Some(Self {
+            s3,
+            _process: process,
+            _directory: directory,
+        })
+    }
+
+    fn mirror(&self, cluster: &Cluster, line: &str) -> Value {
+        let url = format!("http://{}", self.s3.address);
+        summary(mirror(cluster, line).envs([
+            ("AWS_ENDPOINT_URL", &*url),
+            ("AWS_ACCESS_KEY_ID", KEY),
+            ("AWS_SECRET_ACCESS_KEY", SECRET),
+        ]))
+    }
+}
+
+fn mirror(cluster: &Cluster, line: &str) -> Command {
+    let mut command = Command::new(wmall_tests::binary());
+    command
+        .args(["-c", &cluster.config(), "-o", "json", "mirror"])
+        .args(words(line))
+        .env_clear()
+        .env("XDG_CACHE_HOME", cluster.path("cache"));
+    command
+}
+
+/// Returns the summary of a pass, or its error.
+fn summary(command: &mut Command) -> Value {
+    let output = command.output().unwrap();
+    let summary: Value = serde_json::from_slice(&output.stdout)
+        .unwrap_or_else(|_| String::from_utf8_lossy(&output.stderr).into());
+    println!("{summary}");
+    assert_eq!(output.status.success(), summary["failed"] == 0);
+    summary
+}
+
+fn cids(cluster: &Cluster, bucket: &str) -> Vec<[Value; 2]> {
+    cluster
+        .json(&["ls", bucket])
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|object| ["name", "file"].map(|field| object[field].clone()))
+        .collect()
+}
+
+fn up(options: &str) -> Cluster {
+    Cluster::up_with(&words(&format!("--metadata 1 --data 3 {options}")))
+}
+
+fn copy_reader_key(from: &Cluster, to: &Cluster) {
+    let [from, to] = [from, to].map(|cluster| {
+        wmall_client::ClientConfig::load(cluster.config().as_ref())
+            .unwrap()
+            .identity_dir
+            .join("reader.key")
+    });
+    std::fs::copy(from, to).unwrap();
+}
+
+#[test]
+fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
+    let [here, there] = [""; 2].map(up);
+    here.run(&words("bucket create b --sealed"));
+    there.run(&words("bucket create b"));
+    let put = |name: &str| {
+        here.put(
+            &here.write("in", name.repeat(50_000).as_bytes()),
+            &[name, "--chunk-size", "64K"],
+        )
+    };
+    put("b/绿茶");
+    let sides = format!(
+        "--source-config {} --dest-config {}",
+        here.user("client", "m", &["b:read"]),
+        there.user("client", "m", &["b:admin"])
+    );
+    let once = |line: &str| summary(&mut mirror(&here, &format!("{line} {sides}")));
+    assert!(once("b other").to_string().contains("same name"));
+    assert_eq!(once("b b --dry-run")["copied"], 1);
+    assert!(cids(&there, "b").is_empty());
+
+    let watching = Process(
+        mirror(
+            &here,
+            &format!("b b --watch --interval 1s --max-lag 2s {sides}"),
+        )
+        .spawn()
+        .unwrap(),
+    );
+    wait_until("the first pass", LONG, || cids(&there, "b").len() == 1);
+    here.run(&words("seal rotate b"));
+    put("b/later");
+    wait_until("the second pass", LONG, || {
+        cids(&there, "b") == cids(&here, "b")
+    });
+    drop(watching);
+    for cluster in [&here, &there] {
+        cluster.wait_answer(&["health"], "the lag", LONG, |found| {
+            found.to_string().contains("MIRROR_BEHIND")
+        });
+    }
+    assert!(
+        wmall_tests::http_get(&here.ops("metadata-1"), "/metrics")
+            .unwrap()
+            .contains("wmall_mirror_lag_seconds{")
+    );
+    here.run(&words("mirror --forget b"));
+    assert!(
+        !here
+            .json_any(&["health"])
+            .to_string()
+            .contains("MIRROR_BEHIND")
+    );
+
+    here.run(&words("rm b/绿茶"));
+    assert_eq!(once("b b")["unchanged"], 1);
+    assert!(
+        once("b b --delete --max-delete 0")
+            .to_string()
+            .contains("none was removed")
+    );
+    there.fails(&words("get b/later -O -"));
+    copy_reader_key(&here, &there);
+    for name in ["b/绿茶", "b/later"] {
+        there.assert_content(name, name.repeat(50_000).as_bytes());
+    }
+    assert_eq!(once("b b --delete")["removed"], 1);
+}
+
+#[test]
+#[ignore = "test-all: needs MinIO"]
+fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
+    let cluster = up("--gateway");
+    let Some(minio) = Minio::start(&cluster) else {
+        return;
+    };
+    let large = bytes(1, 17 << 20);
+    let headers = [("content-type", "text/plain"), ("x-amz-meta-tea", "green")];
+    let expires = "Wed, 21 Oct 2099 07:28:00 GMT";
+    let original = minio
+        .s3
+        .send(
+            "PUT /offsite/in/page",
+            &[headers[0], headers[1], ("expires", expires)],
+            b"page",
+        )
+        .is(200);
+    for (name, content) in [("large", &large[..]), ("empty", b""), ("directory/", b"")] {
+        minio
+            .s3
+            .put(&format!("/offsite/in/{name}"), content)
+            .is(200);
+    }
+    assert_eq!(minio.mirror(&cluster, "s3://offsite/in own")["copied"], 3);
+    assert_eq!(
+        minio.mirror(&cluster, "s3://offsite/in own --verify")["unchanged"],
+        3
+    );
+    cluster.run(&words("bucket create small"));
+    cluster.put(&cluster.write("in", b"x"), &["small/x"]);
+    assert_eq!(
+        minio.mirror(&cluster, "small s3://offsite/outer/inner")["copied"],
+        1
+    );
+    for (line, reason) in [
+        ("own s3://offsite/outer/inner/deep", "inside another mirror"),
+        (
+            "small s3://offsite/outer --delete",
+            "contains another mirror",
+        ),
+        ("small/typo s3://offsite/other", "has no objects"),
+        ("s3://absent/x small", "NoSuchBucket: "),
+    ] {
+        assert!(
+            minio.mirror(&cluster, line).to_string().contains(reason),
+            "{line}"
+        );
+    }
+    minio.s3.call("GET /offsite/outer/inner/x").is(200);
+
+    cluster.run(&words("user set app own:write"));
+    let secret =
+        std::fs::File::open(cluster.write("secret", format!("\u{feff}{SECRET}\r\n").as_bytes()))
+            .unwrap();
+    let import = format!("-c {} key import {KEY} --user app", cluster.config());
+    assert!(
+        Command::new(wmall_tests::binary())
+            .args(words(&import))
+            .stdin(Stdio::from(secret))
+            .status()
+            .unwrap()
+            .success()
+    );
+    let operator = S3::of(&cluster, "gateway-1");
+    let app = S3 {
+        key: minio.s3.key.clone(),
+        ..operator.clone()
+    };
+    assert_eq!(
+        app.call("GET /own/page").is(200).header("etag"),
+        original.header("etag")
+    );
+    let long = "x".repeat(1900);
+    app.send("PUT /own/long", &[("x-amz-meta-long", &long)], b"long")
+        .is(200);
+    cluster.run(&["key", "rm", KEY]);
+    wait_until("the key is rejected", LONG, || {
+        app.call("GET /own/page").status == 403
+    });
+
+    for name in ["own/a//b", "own/../绿茶 %2F+?", "own/.wmall/bucket.json"] {
+        cluster.put(&cluster.write("in", name.as_bytes()), &[name]);
+    }
+    assert_eq!(minio.mirror(&cluster, "own s3://offsite/out")["copied"], 7);
+    for _ in 0..2 {
+        assert_eq!(
+            minio.mirror(&cluster, "own s3://offsite/out --delete")["unchanged"],
+            7
+        );
+    }
+    let copy = minio.s3.call("GET /offsite/out/page");
+    let own = [
+        "x-amz-meta-wmall-cid",
+        "x-amz-meta-wmall-chunk-size",
+        "x-amz-meta-wmall-attributes",
+    ]
+    .map(|name| (name, copy.header(name)));
+    minio
+        .s3
+        .send("PUT /offsite/out/page", &own, b"rot!")
+        .is(200);
+    assert_eq!(
+        minio.mirror(&cluster, "s3://offsite/out back")["failures"][0]["code"],
+        "corrupt"
+    );
+    assert_eq!(
+        minio.mirror(&cluster, "own s3://offsite/out --verify")["copied"],
+        1
+    );
+    assert_eq!(minio.mirror(&cluster, "s3://offsite/out back")["copied"], 1);
+    assert_eq!(cids(&cluster, "back"), cids(&cluster, "own"));
+    cluster.assert_content("back/large", &large);
+    assert_eq!(
+        operator.call("GET /back/long").header("x-amz-meta-long"),
+        long
+    );
+    assert_eq!(operator.call("GET /back/page").header("expires"), expires);
+    cluster.run(&words("rm own/.wmall/bucket.json"));
+    // MinIO cannot store a key such as `a//b`, so the gateway is the source.
+    let (key, secret) = operator.key.clone().unwrap();
+    let odd = summary(mirror(&cluster, "s3://own odd").envs([
+        ("AWS_ENDPOINT_URL", format!("http://{}", operator.address)),
+        ("AWS_ACCESS_KEY_ID", key),
+        ("AWS_SECRET_ACCESS_KEY", secret),
+    ]));
+    assert_eq!([&odd["copied"], &odd["failed"]], [4, 2]);
+    for reply in [copy, operator.call("GET /back/page")] {
+        assert_eq!(headers.map(|(name, _)| (name, reply.header(name))), headers);
+    }
+}
+
+#[test]
+#[ignore = "test-all: needs MinIO"]
+fn a_chain_comes_back_from_its_mirror_and_its_keys() {
+    const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];
+    let lost = up("--production --segment-blocks 10 --snapshot-blocks 20");
+    let Some(minio) = Minio::start(&lost) else {
+        return;
+    };
+    let json = |line: String| lost.json(&words(&line));
+    let key = lost
+        .folder()
+        .join("accounts/operator.key")
+        .display()
+        .to_string();
+    let payee = json(format!("chain key new {}", lost.path("payee")))["address"]
+        .as_str()
+        .unwrap()
+        .to_string();
+    let pay = || json(format!("chain transfer {payee} 1 --key {key}"));
+    let first = pay();
+    let last = (0..24)
+        .map(|_| pay()["height"].as_u64().unwrap())
+        .max()
+        .unwrap();
+    let balance = || json(format!("chain account {payee}"))["holdings"][0]["balance"].clone();
+    let wait_for_all = |what, holds: &dyn Fn(&Value) -> bool| {
+        lost.wait_answer(&words("chain status"), what, LONG, |status| {
+            status["validators"]
+                .as_array()
+                .is_some_and(|all| all.len() == 4 && all.iter().all(holds))
+        })
+    };
+    wait_for_all("the archive", &|status| {
+        status["persisted_height"].as_u64() >= Some(last)
+    });
+    let verified = json(format!(
+        "chain genesis verify --dir {}/genesis",
+        lost.folder().display()
+    ));
+    let [long, short] = [0, 1].map(|at| verified["buckets"][at].as_str().unwrap());
+    lost.run(&words("bucket create secret --sealed"));
+    lost.put(&lost.write("in", b"hidden"), &["secret/x"]);
+    for bucket in [short, long, "secret"] {
+        assert_eq!(
+            minio.mirror(&lost, &format!("{bucket} s3://offsite/{bucket}"))["failed"],
+            0
+        );
+    }
+    // The disaster strikes when the mirrors have later certificates, but not their blocks.
+    let unmirrored = (0..12).map(|_| pay()["height"].as_u64().unwrap()).max();
+    wait_for_all("later blocks", &|status| {
+        status["persisted_height"].as_u64() >= unmirrored
+    });
+    assert_ne!(
+        minio.mirror(
+            &lost,
+            &format!("{long}/checkpoints s3://offsite/{long}/checkpoints")
+        )["copied"],
+        0
+    );
+    minio
+        .s3
+        .call(&format!(
+            "DELETE /offsite/{long}/checkpoints/.wmall/bucket.json"
+        ))
+        .is(204);
+    // The restored chain lacks the last payments, and uses their heights again.
+    lost.observe(|observer| observer.allow_forks(true));
+    lost.nodes()
+        .iter()
+        .for_each(|node| lost.devnet("kill", node, &[]));
+
+    let new = up("");
+    assert_eq!(
+        minio.mirror(
+            &new,
+            &format!("s3://offsite/{long} {long} --restore-chain s3://offsite/{short}")
+        )["failed"],
+        0
+    );
+    assert_eq!(
+        minio.mirror(&new, "s3://offsite/secret secret")["copied"],
+        1
+    );
+    copy_reader_key(&lost, &new);
+    new.assert_content("secret/x", b"hidden");
+    // The validators read a moved archive as before.
+    new.run(&words("pool create cold --scheme rs:2+1 --pgs 8"));
+    new.run(&words(&format!(
+        "bucket move {long} --pool cold --older-than 1ms --wait"
+    )));
+    for name in VALIDATORS {
+        let store = new.user(
+            "validator",
+            name,
+            &[&format!("{long}:write"), &format!("{short}:write")],
+        );
+        let config = lost.node_config(name);
+        std::fs::write(
+            &config,
+            std::fs::read_to_string(&config)
+                .unwrap()
+                .replace("store.toml", &store),
+        )
+        .unwrap();
+        lost.devnet("start", name, &["--wipe"]);
+    }
+    wait_for_all("the archived blocks", &|status| {
+        status["final_height"].as_u64() >= Some(last)
+    });
+    let height = lost.json_any(&words("chain status"))["final_height"].clone();
+    wait_for_all("the same height", &|status| {
+        status["final_height"] == height
+    });
+    VALIDATORS
+        .iter()
+        .for_each(|name| lost.devnet("stop", name, &[]));
+    for name in VALIDATORS {
+        let resumed = wmall(&words(&format!(
+            "-c {} validator resume --height {height} --yes",
+            lost.node_config(name).display()
+        )));
+        assert!(resumed.status.success(), "{resumed:?}");
+    }
+    VALIDATORS
+        .iter()
+        .for_each(|name| lost.devnet("start", name, &[]));
+    wait_for_all("votes", &|status| status["state"] == "active");
+    assert_eq!(balance(), 25);
+    assert!(
+        json(format!("chain block {}", first["height"]))
+            .to_string()
+            .contains(first["id"].as_str().unwrap())
+    );
+    assert_eq!(json(format!("chain audit --to {last}"))["blocks"], last);
+
+    // After a crash and a reboot, the validators continue from their databases.
+    pay();
+    for name in VALIDATORS {
+        lost.devnet("kill", name, &[]);
+        assert!(
+            wmall_tests::reboot::mark_rebooted(&lost.node_config(name).with_file_name("data")) >= 2
+        );
+    }
+    VALIDATORS
+        .iter()
+        .for_each(|name| lost.devnet("start", name, &[]));
+    pay();
+    assert_eq!(balance(), 27);
+    assert!(
+        !lost
+            .node_config(VALIDATORS[0])
+            .with_file_name("data/state.broken")
+            .exists()
+    );
+}

@@ -1,0 +1,6 @@
+//! Tests of an operator's work on nodes, disks and capacity.
+
+mod capacity;
+mod drain;
+mod metadata_nodes;
+mod nodes_and_disks;

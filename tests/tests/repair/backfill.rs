@@ -1,0 +1,269 @@
+//! Tests that clusters heal without a repair command: lost pieces are rebuilt elsewhere, and drained disks
+//! empty automatically.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use wmall_tests::status::{all_stable, chunks, node, slots};
+use wmall_tests::{Cluster, Files, bytes, section, segments, wait_until};
+
+use crate::objects::lifecycle::words;
+
+const LONG: Duration = Duration::from_secs(90);
+
+fn put_files(cluster: &Cluster) -> Files {
+    cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"])
+}
+
+#[test]
+#[ignore = "test-all"]
+fn two_damaged_pools_heal_each_other() {
+    const CHUNK_BYTES: u64 = 64 << 10;
+    let options = "--metadata 1 --data 1 --scheme 1x --pgs 8 --scrub-pass 2s";
+    let cluster = Cluster::up_with(&words(options));
+    cluster.run(&words("pool create other --scheme 1x --pgs 8"));
+
+    let content = bytes(1, 2 * CHUNK_BYTES as usize);
+    let path = cluster.write("in", &content);
+    let [cid, _] =
+        ["1x", "other"].map(|pool| cluster.put(&path, &["--pool", pool, "--chunk-size", "64K"]));
+
+    // Pieces sort by pool and chunk, so the first and the last differ in both.
+    let pieces = || {
+        let all = segments::pieces(&cluster.disk("data-1")).into_values();
+        Vec::from_iter(all.filter(|piece| piece.length == CHUNK_BYTES))
+    };
+    let before = pieces();
+    assert_eq!(before.len(), 4);
+    before[0].rot();
+    before[3].rot();
+
+    wait_until("both pieces are written again", LONG, || {
+        let after = pieces();
+        after.len() == 4 && [0, 3].iter().all(|&at| after[at].at != before[at].at)
+    });
+    cluster.wait_status("nothing is lost", LONG, |status| {
+        chunks(status, &["lost"]) == 0
+    });
+    cluster.assert_content(&cid, &content);
+}
+
+#[test]
+fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
+    let cluster = Cluster::up_with(&[
+        "--metadata",
+        "1",
+        "--data",
+        "6",
+        "--down-grace",
+        "4s",
+        "--pgs",
+        "256",
+    ]);
+    let files = put_files(&cluster);
+    for gone in ["data-2", "data-5"] {
+        cluster.wait_status("everything is stable", LONG, all_stable);
+        cluster.devnet("kill", gone, &[]);
+        cluster.wait_status("the loss shows", LONG, |s| chunks(s, &["warning"]) > 0);
+        cluster.wait_status("nothing is on the dead node", LONG, |s| {
+            slots(s, gone) == 0 && all_stable(s)
+        });
+        cluster.assert_deep(&files);
+    }
+    wait_until("the events tell of it", LONG, || {
+        let events = cluster.run(&["events"]);
+        [
+            "disk_down",
+            "slots_move",
+            "their disks are not responding",
+            "moves_arrived",
+        ]
+        .iter()
+        .all(|e| events.contains(e))
+    });
+    // Four nodes now hold all the data, and puts still work.
+    let late = bytes(77, 3 << 20);
+    let cid = cluster.put(&cluster.write("late", &late), &["--ack", "all"]);
+    cluster.assert_content(&cid, &late);
+    // One dead node returns. It receives its share of the slots, and its old pieces no longer count.
+    cluster.devnet("start", "data-2", &[]);
+    // Its share among five nodes is 154 slots, and balancing stops within about 5% of that.
+    cluster.wait_status("it is used again", LONG, |s| {
+        slots(s, "data-2") >= 145 && all_stable(s)
+    });
+    cluster.assert_deep(&files);
+}
+
+#[test]
+#[ignore = "test-all"]
+fn a_node_that_is_back_within_the_grace_moves_nothing() {
+    let cluster = Cluster::up_with(&[
+        "--pgs",
+        "1024",
+        "--metadata",
+        "1",
+        "--data",
+        "5",
+        "--down-grace",
+        "60s",
+    ]);
+    put_files(&cluster);
+    let before = cluster.json(&["status"]);
+    let shares =
+        |s: &Value| -> Vec<u64> { (1..=5).map(|i| slots(s, &format!("data-{i}"))).collect() };
+    wait_until("it is healthy", LONG, || {
+        cluster
+            .json_any(&["health"])
+            .as_array()
+            .is_some_and(Vec::is_empty)
+    });
+    cluster.devnet("kill", "data-3", &[]);
+    cluster.wait_status("it is missed", LONG, |s| {
+        node(s, "data-3")["state"] == "suspect"
+    });
+    let findings = cluster.json_any(&["health"]);
+    let codes = findings
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|f| f["code"].as_str().unwrap());
+    // Ignore slow disks, which are likely on a machine that is busy with tests.
+    let codes: Vec<&str> = codes.filter(|code| *code != "DISK_SLOW").collect();
+    assert_eq!(codes, ["NODES_DOWN", "CHUNKS_DEGRADED"], "{findings}");
+    cluster.fails(&["health"]).expect(3, "health_warning");
+    cluster.devnet("start", "data-3", &[]);
+    cluster.wait_status("everything is stable", LONG, all_stable);
+    assert_eq!(shares(&cluster.json(&["status"])), shares(&before));
+}
+
+/// Backfill survives crashes while slots move: of the leader, of source and target nodes, and then of all
+/// nodes together.
+#[test]
+#[ignore = "test-all"]
+fn backfill_goes_on_after_every_crash() {
+    let cluster = Cluster::up_with(&[
+        "--data",
+        "7",
+        "--down-grace",
+        "4s",
+        "--pgs",
+        "256",
+        "--scheme",
+        "3x",
+        "--scheme",
+        "rs:4+2",
+    ]);
+    // Move few slots at a time, so that the crashes hit a backfill in progress.
+    for member in ["metadata-1", "metadata-2", "metadata-3"] {
+        cluster.limit_moves(member, 4);
+    }
+    let mut files = cluster.put_files(1..4, 2 << 20, &["--chunk-size", "256K", "--pool", "3x"]);
+    files.extend(cluster.put_files(
+        4..7,
+        2 << 20,
+        &["--chunk-size", "256K", "--scheme", "rs:4+2"],
+    ));
+    cluster.wait_status("everything is stable", LONG, all_stable);
+    cluster.devnet("kill", "data-1", &[]);
+    let is_under_way =
+        |s: &Value| s["repair"]["moving"].as_u64() > Some(0) && slots(s, "data-1") > 0;
+    cluster.wait_status("slots move", LONG, is_under_way);
+    let leader = cluster.leader();
+    cluster.devnet("kill", &leader, &[]);
+    for i in 2..=7 {
+        let name = format!("data-{i}");
+        cluster.devnet("kill", &name, &[]);
+        cluster.devnet("start", &name, &[]);
+    }
+    cluster.devnet("start", &leader, &[]);
+    cluster.wait_status("slots move on", LONG, |s| {
+        is_under_way(s) || slots(s, "data-1") == 0
+    });
+    let others: Vec<String> = cluster
+        .nodes()
+        .into_iter()
+        .filter(|n| n != "data-1")
+        .collect();
+    others
+        .iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
+    others
+        .iter()
+        .for_each(|node| cluster.devnet("start", node, &[]));
+    cluster.wait_status("all of it is made anew", LONG, |s| {
+        slots(s, "data-1") == 0 && all_stable(s)
+    });
+    cluster.assert_deep(&files);
+}
+
+/// Losing over a quarter of the disks, or two whole zones, at the same time suggests a network partition
+/// rather than dead disks.
+#[test]
+#[ignore = "test-all"]
+fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
+    let cluster = Cluster::up_with(&[
+        "--metadata",
+        "1",
+        "--data",
+        "6",
+        "--down-grace",
+        "4s",
+        "--pgs",
+        "256",
+    ]);
+    let files = put_files(&cluster);
+    cluster.wait_status("everything is stable", LONG, all_stable);
+    let held = |s: &Value| ["data-2", "data-5"].map(|n| slots(s, n));
+    let before = held(&cluster.json(&["status"]));
+    let is_halted = |s: &Value| s["repair"]["halted"].is_string();
+    for node in ["data-2", "data-5"] {
+        cluster.devnet("kill", node, &[]);
+    }
+    cluster.wait_status("repairs are halted", LONG, is_halted);
+    let status = cluster.json(&["status"]);
+    assert!(chunks(&status, &["danger"]) > 0, "{status}");
+    let findings = cluster.json_any(&["health"]);
+    assert!(
+        findings
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|f| f["code"] == "REPAIR_HALTED"),
+        "{findings}"
+    );
+    for (cid, content) in &files {
+        cluster.assert_content(cid, content);
+    }
+    assert_eq!(
+        held(&cluster.json(&["status"])),
+        before,
+        "nothing was given to others"
+    );
+    // One node returns with all its data, and the other is then treated as an ordinary loss.
+    cluster.devnet("start", "data-5", &[]);
+    cluster.wait_status("the other one is replaced", LONG, |s| {
+        slots(s, "data-2") == 0 && all_stable(s)
+    });
+    let events = cluster.run(&["events"]);
+    let at = |event: &str| {
+        events
+            .find(event)
+            .unwrap_or_else(|| panic!("no {event} in {events}"))
+    };
+    assert!(
+        at("repair_halted") < at("repair_resumed") && at("repair_resumed") < at("slots_move"),
+        "{events}"
+    );
+    // Kill two of the remaining five. This time the operator confirms that they are gone.
+    for node in ["data-1", "data-3"] {
+        cluster.devnet("kill", node, &[]);
+    }
+    cluster.wait_status("repairs are halted again", LONG, is_halted);
+    cluster.reconfigure("metadata-1", |config| {
+        section(config, "repair").insert("override_halt".into(), true.into());
+    });
+    cluster.wait_status("both are replaced", LONG, |s| {
+        slots(s, "data-1") + slots(s, "data-3") == 0 && all_stable(s)
+    });
+    cluster.assert_deep(&files);
+}

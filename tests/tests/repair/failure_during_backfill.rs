@@ -1,0 +1,142 @@
+//! Tests a second node failure while the first node's data is being rebuilt. Nothing is lost, and the chunks
+//! closest to loss are rebuilt first.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::Value;
+use wmall_tests::status::{all_stable, chunks, disk, slots};
+use wmall_tests::{Cluster, wait_until};
+
+use crate::objects::lifecycle::words;
+
+const LONG: Duration = Duration::from_secs(90);
+
+/// Kills a second node when about `percent` percent of the first node's slots have been rebuilt.
+fn a_second_dies(percent: u64) {
+    let cluster = Cluster::up_with(&words(
+        "--metadata 1 --data 8 --down-grace 4s --pgs 128 --scheme 3x --scheme rs:4+2",
+    ));
+    cluster.limit_moves("metadata-1", 4);
+    let put = |seeds, scheme| {
+        cluster.put_files(
+            seeds,
+            2 << 20,
+            &["--chunk-size", "256K", "--scheme", scheme],
+        )
+    };
+    let files = [put(1..7, "3x"), put(7..13, "rs:4+2")].concat();
+    cluster.wait_status("everything is stable", LONG, all_stable);
+    let of_first = slots(&cluster.json(&["status"]), "data-1");
+    cluster.devnet("kill", "data-1", &[]);
+    let moving = |s: &Value| s["repair"]["moving"].as_u64().unwrap_or(0);
+    cluster.wait_status("substitutes are being filled", LONG, |s| {
+        let left = slots(s, "data-1");
+        let arrived = of_first - left;
+        // A slow poll may find the backfill already finished. A failure right after that must be harmless
+        // too.
+        (moving(s) > 0 || left == 0)
+            && arrived.saturating_sub(moving(s)) * 100 >= of_first * (percent - 10)
+    });
+    cluster.devnet("kill", "data-2", &[]);
+    wait_until("all files are readable meanwhile", LONG * 2, || {
+        files
+            .iter()
+            .for_each(|(cid, content)| cluster.assert_content(cid, content));
+        let status = cluster.json(&["status"]);
+        assert_eq!(chunks(&status, &["lost"]), 0, "{status}");
+        slots(&status, "data-1") + slots(&status, "data-2") == 0 && all_stable(&status)
+    });
+    cluster.assert_deep(&files);
+}
+
+#[test]
+#[ignore = "test-all"]
+fn replicas_and_shards_survive_at_each_stage_of_the_rebuild() {
+    for percent in [10, 50, 90] {
+        a_second_dies(percent);
+    }
+}
+
+/// Two nodes fail together, in zones that have other nodes left. Chunks with a replica on both are rebuilt
+/// first.
+#[test]
+#[ignore = "test-all"]
+fn what_is_in_danger_is_made_anew_before_what_is_not() {
+    let options = [
+        "--metadata",
+        "1",
+        "--data",
+        "8",
+        "--zones",
+        "4",
+        "--down-grace",
+        "4s",
+        "--pgs",
+        "1024",
+    ];
+    let cluster = Cluster::up_with(&options);
+    cluster.limit_moves("metadata-1", 2);
+    // Give endangered chunks no head start: an unresponsive node is marked down as soon as it is suspect.
+    cluster.reconfigure("metadata-1", |config| {
+        config.insert("suspect_after".into(), "4s".into());
+    });
+    cluster.run(&["pool", "create", "p", "--scheme", "3x", "--pgs", "256"]);
+    let files = cluster.put_files(1..13, 2 << 20, &["--pool", "p", "--chunk-size", "64K"]);
+    cluster.wait_status("everything is stable", LONG, all_stable);
+    let status = cluster.json(&["status"]);
+    let dead = ["data-1", "data-2"];
+    let ids: Vec<Value> = dead
+        .iter()
+        .map(|n| disk(&status, n, "disk-1")["id"].clone())
+        .collect();
+    dead.iter()
+        .for_each(|node| cluster.devnet("kill", node, &[]));
+    // Returns the placement groups in danger, and the other groups that still have a slot on a dead node.
+    let look = || -> (BTreeSet<u64>, BTreeSet<u64>) {
+        let groups = cluster.json(&["pg", "ls", "p"]);
+        let mut danger = BTreeSet::new();
+        let mut warning = BTreeSet::new();
+        for group in groups.as_array().unwrap() {
+            let number = group["number"].as_u64().unwrap();
+            let slots = group["row"]["slots"].as_array().unwrap();
+            if group["grades"]["now"]["danger"] != 0 {
+                danger.insert(number);
+            } else if slots.iter().any(|slot| ids.contains(slot)) {
+                warning.insert(number);
+            }
+        }
+        (danger, warning)
+    };
+    let mut first = look();
+    wait_until("they are missed", LONG, || {
+        first = look();
+        !first.0.is_empty()
+    });
+    // The last poll that shows any danger reveals how much other work was done before the danger ended. If no
+    // poll caught the repair in progress, use the first one that shows no danger.
+    let mut last = first.clone();
+    let mut over = first.clone();
+    wait_until("nothing is in danger any more", LONG, || {
+        over = look();
+        if !over.0.is_empty() {
+            last = over.clone();
+        }
+        over.0.is_empty()
+    });
+    let then = if last.0.len() < first.0.len() {
+        last
+    } else {
+        over
+    };
+    let waiting = first.1.intersection(&then.1).count();
+    assert!(first.0.len() > 5 && first.1.len() > 50, "{first:?}");
+    assert!(
+        waiting * 2 > first.1.len(),
+        "only {waiting} of {} others still waited",
+        first.1.len()
+    );
+    for (cid, content) in &files {
+        cluster.assert_content(cid, content);
+    }
+}

@@ -1,0 +1,124 @@
+//! Tests that a scrub finds all corrupt pieces that nobody reads, and that they are all repaired.
+
+use std::time::Duration;
+
+use wmall_tests::{Cluster, segments, wait_until};
+
+use crate::objects::lifecycle::words;
+
+const LONG: Duration = Duration::from_secs(90);
+
+/// Corrupts every hundredth piece on a stopped node's disk, starting with the first. Returns how many.
+fn rot(cluster: &Cluster, node: &str) -> usize {
+    let held = segments::pieces(&cluster.disk(node));
+    held.values().step_by(100).map(segments::Piece::rot).count()
+}
+
+#[test]
+#[ignore = "test-all"]
+fn rotten_replicas_and_shards_are_all_found_and_healed() {
+    let cluster = Cluster::up_with(&words(
+        "--metadata 1 --data 7 --scrub-pass 6s --pgs 64 --scheme 3x --scheme rs:4+2",
+    ));
+    // Each node gets over a hundred pieces of each pool, so both kinds rot.
+    let put = |seeds, scheme| {
+        cluster.put_files(seeds, 3 << 20, &["--chunk-size", "64K", "--scheme", scheme])
+    };
+    let files = [put(1..9, "3x"), put(9..17, "rs:4+2")].concat();
+    let metric = |node: &str, name: &str| -> u64 { cluster.metric(node, name) };
+    let nodes: Vec<String> = (1..=7).map(|i| format!("data-{i}")).collect();
+    let passes = |least: u64| {
+        nodes
+            .iter()
+            .all(|n| metric(n, "wmall_scrub_passes_total") >= least)
+    };
+    wait_until("everything has been scrubbed once", LONG, || passes(1));
+    assert!(
+        nodes
+            .iter()
+            .all(|n| metric(n, "wmall_scrub_bad_pieces_total") == 0),
+        "nothing is wrong yet"
+    );
+    // Corrupt pieces while the node is stopped. At startup it trusts its index and reads only the end of its
+    // journal.
+    let mut rotten = 0;
+    for node in &nodes[..2] {
+        cluster.devnet("stop", node, &[]);
+        rotten += rot(&cluster, node);
+        cluster.devnet("start", node, &[]);
+    }
+    assert!(rotten >= 4, "{rotten}");
+    let log =
+        |node| std::fs::read_to_string(cluster.folder().join(format!("logs/{node}.log"))).unwrap();
+    let at_start: usize = nodes
+        .iter()
+        .map(|node| {
+            log(node)
+                .matches("found a damaged region in the disk's journal")
+                .count()
+        })
+        .sum();
+    assert!(
+        at_start < rotten,
+        "the starts have left nothing to the scrub"
+    );
+    // A challenge may find a corrupt piece before the scrub does, which also gets it repaired.
+    let found = || {
+        let scrubbed = nodes
+            .iter()
+            .map(|n| metric(n, "wmall_scrub_bad_pieces_total"))
+            .sum::<u64>();
+        scrubbed + metric("metadata-1", "wmall_challenges_total{outcome=\"failed\"}")
+    };
+    wait_until("all of it is found", LONG, || {
+        found() >= (rotten - at_start) as u64
+    });
+    wait_until("all of it is healed", LONG, || {
+        files.iter().all(|(cid, _)| {
+            let deep = cluster.json_any(&["verify", cid, "--deep"]);
+            [
+                "pieces_bad",
+                "pieces_unasked",
+                "pieces_absent",
+                "unreadable",
+            ]
+            .iter()
+            .all(|n| deep[n] == 0)
+        })
+    });
+    for (cid, content) in &files {
+        cluster.assert_content(cid, content);
+    }
+}
+
+/// An interrupted scrub pass resumes where it stopped, without rereading the pieces from before the restart.
+#[test]
+#[ignore = "test-all"]
+fn a_scrub_goes_on_after_a_restart() {
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--scrub-pass", "1h"]);
+    cluster.put_files(1..5, 4 << 20, &["--chunk-size", "64K"]);
+    let all = segments::pieces(&cluster.disk("data-1")).len() as u64;
+    assert!(all > 250, "{all}");
+    // Fast enough to make progress, but slow enough to be observed halfway.
+    cluster.reconfigure("data-1", |config| {
+        config.insert("scrub_pass".into(), "20s".into());
+    });
+    let read = || cluster.metric("data-1", "wmall_scrubbed_pieces_total");
+    wait_until("it is in the middle", LONG, || read() > all / 4);
+    let first = read();
+    assert!(
+        first < all * 3 / 4,
+        "{first} of {all} were read before anybody looked"
+    );
+    cluster.devnet("stop", "data-1", &[]);
+    cluster.devnet("start", "data-1", &[]);
+    let passes = || cluster.metric("data-1", "wmall_scrub_passes_total");
+    wait_until("the pass ends", LONG, || passes() == 1);
+    let second = read();
+    // A few more pieces were read between sampling the metric and stopping the node.
+    let both = first + second;
+    assert!(
+        both <= all + 1 && both >= all - all / 3,
+        "{first} and {second} of {all}"
+    );
+}
