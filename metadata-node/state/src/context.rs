@@ -45,7 +45,7 @@ pub(crate) struct Context<'a> {
     pub(crate) step: u64,
     /// The cluster clock, which decides whether a period has ended.
     pub(crate) now_ms: u64,
-    /// The real time, if the leader has found the cluster clock to lag.
+    /// The wall-clock time. Set only if the leader has found that the cluster clock lags.
     pub(crate) wall_ms: Option<u64>,
     pub(crate) feed: Vec<FeedItem>,
 }
@@ -69,12 +69,13 @@ impl<'a> Context<'a> {
         self.derived.counters.feature_level >= level
     }
 
-    /// Returns the time with which records are dated, and at which periods start.
+    /// Returns the timestamp for new records and for the start of periods: the cluster clock, or
+    /// the wall-clock time while the cluster clock lags.
     pub(crate) fn date_ms(&self) -> u64 {
         self.now_ms.max(self.wall_ms.unwrap_or(0))
     }
 
-    /// Returns the end of a period that starts now. An empty period is over at once.
+    /// Returns the end of a period that starts now. A period of zero has already ended.
     pub(crate) fn end_of(&self, period_ms: u64) -> u64 {
         match period_ms {
             0 => self.now_ms,
@@ -111,18 +112,21 @@ impl<'a> Context<'a> {
         let Some(slot) = row.slot_of(disk) else {
             return;
         };
+
         row.dirty_at[usize::from(slot)] = at;
         if at.is_some() {
-            // The sources cannot stand in: pieces written since the move started were only on this disk, and
-            // may be the missing ones.
+            // The move's source disks no longer count for the slot. Pieces written since the move
+            // started were only on this disk, and may be the missing pieces.
             row.sources[usize::from(slot)]
                 .iter_mut()
                 .for_each(|s| s.vouched = false);
         }
+
         let row = row.clone();
         self.txn.put(keys::row(group.0, group.1), &row);
     }
 
+    /// Returns all writes as one batch, together with the log position and the counters.
     pub(crate) fn finish(mut self) -> wmall_kv::Changes {
         let applied = serde_json::to_vec(&self.derived.applied).unwrap_or_default();
         let counters = codec::encode(&self.derived.counters);

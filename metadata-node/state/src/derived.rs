@@ -69,7 +69,8 @@ pub struct Counters {
     pub halted: bool,
     /// Slot moves not yet reported in the event log.
     pub moves: PendingMoveEvents,
-    /// By disk: the time of its last `PiecesBad` event, and the number of bad pieces not yet reported in one.
+    /// By disk: the time of its last `PiecesBad` event, and the number of bad pieces not yet
+    /// reported.
     pub bad_pieces: BTreeMap<DiskId, (u64, u64)>,
     /// Responses to requests created before this time are evicted, and such requests are rejected.
     pub answers_from_ms: u64,
@@ -165,11 +166,13 @@ impl Derived {
             .map(|b| decode(&b))
             .transpose()?
             .unwrap_or_default();
+
         let mut groups = BTreeMap::new();
         each(store, keys::GROUP_COUNTS, |key, value| {
             groups.extend(keys::parse_group(key).zip(Some(decode::<u64>(value)?)));
             Ok(())
         })?;
+
         let mut answers = Answers::default();
         each(store, keys::ANSWERS, |key, value| {
             let index = key
@@ -184,9 +187,11 @@ impl Derived {
             kept.for_each(|(request, answer)| answers.insert(index, *request, answer));
             Ok(())
         })?;
+
         let mut topology = load_topology(store, counters.topology_version)?;
         topology.members = applied.members();
         let topology = Arc::new(topology);
+
         let mut tickets = BTreeMap::new();
         each(store, keys::TICKETS, |key, _| {
             if let Some((disk, pool, chunk)) = keys::parse_ticket(key)
@@ -196,12 +201,14 @@ impl Derived {
             }
             Ok(())
         })?;
+
         let mut join_tokens = BTreeMap::new();
         each(store, keys::TOKENS, |_, value| {
             let token: TokenRecord = decode(value)?;
             join_tokens.insert(token.id, token);
             Ok(())
         })?;
+
         let mut starts = BTreeMap::new();
         each(store, keys::STARTS, |key, value| {
             let node = keys::parse_starts(key).ok_or_else(|| {
@@ -210,6 +217,7 @@ impl Derived {
             starts.insert(node, decode::<NodeStarts>(value)?);
             Ok(())
         })?;
+
         let start = applied.index();
         let feed = FeedRing::load(store, start)?;
         let mut derived = Self {
@@ -244,11 +252,13 @@ impl Derived {
             self.jobs.insert(job.number, job);
             Ok(())
         })?;
+
         each(store, keys::MUTES, |_, value| {
             let mute: Mute = decode(value)?;
             self.mutes.insert(mute.code.clone(), mute);
             Ok(())
         })?;
+
         each(store, keys::USAGE, |_, value| {
             self.samples.push_back(decode(value)?);
             Ok(())
@@ -266,6 +276,7 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         version,
         ..Topology::empty()
     };
+
     each(store, keys::POOLS, |_, value| {
         let pool: Pool = decode(value)?;
         topology.pools.insert(
@@ -277,6 +288,7 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         );
         Ok(())
     })?;
+
     each(store, keys::ROWS, |key, value| {
         let row: PgRow = decode(value)?;
         if let Some((pool, PgId(number))) = keys::parse_group(key)
@@ -287,16 +299,19 @@ fn load_topology(store: &dyn Store, version: u64) -> Result<Topology, StoreError
         }
         Ok(())
     })?;
+
     each(store, keys::DISKS, |_, value| {
         let disk: DiskInfo = decode(value)?;
         topology.disks.insert(disk.id, disk);
         Ok(())
     })?;
+
     each(store, keys::NODES, |_, value| {
         let node: NodeInfo = decode(value)?;
         topology.nodes.insert(node.name.clone(), node);
         Ok(())
     })?;
+
     each(store, keys::REVOKED, |_, value| {
         topology.revoked.push(decode::<Revocation>(value)?);
         Ok(())

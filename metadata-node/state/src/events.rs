@@ -19,7 +19,7 @@ use crate::keys;
 /// pieces per disk.
 const EVENT_INTERVAL_MS: u64 = 60_000;
 
-/// What a rule has removed since its last event.
+/// The objects and bytes that a lifecycle rule has expired since its last event.
 #[derive(Default, PartialEq, Encode, Decode)]
 struct PendingExpiry {
     due_ms: u64,
@@ -36,12 +36,14 @@ fn rate_limit_event(
 ) -> ((u64, u64), Option<u64>) {
     let (last_ms, unreported) = before.unzip();
     let unreported = unreported.unwrap_or(0) + more;
+
     // A timestamp from a leader whose clock was ahead must not suppress the next leader's events.
     let is_due = last_ms
         .is_none_or(|last| now_ms >= last.saturating_add(EVENT_INTERVAL_MS) || now_ms < last);
     if !is_due {
         return ((last_ms.unwrap_or(0), unreported), None);
     }
+
     // With nothing to report, keep the old time, so that the next occurrence is reported immediately.
     let written = if unreported > 0 {
         now_ms
@@ -62,14 +64,16 @@ impl Context<'_> {
             at_ms,
             what,
         };
+
         if let Some(old) = event.number.checked_sub(MAX_EVENTS).filter(|n| *n > 0) {
             self.txn.remove(keys::event(old));
         }
         self.txn.put(keys::event(event.number), &event);
     }
 
-    /// Adds what a bucket's rules have removed, and logs the sums that are due. A rule's first event
-    /// is written immediately, then at most one per minute.
+    /// Adds the objects that a bucket's rules have expired to the pending totals, and logs the
+    /// totals that are due. A rule's first event is written immediately, then at most one per
+    /// minute.
     pub(crate) fn emit_expiries(
         &mut self,
         bucket: &str,
@@ -99,7 +103,8 @@ impl Context<'_> {
         self.txn.set(keys::PENDING_EXPIRIES.to_vec(), &pending)
     }
 
-    /// Logs the due expiries whenever the clock has entered another minute since `before_ms`.
+    /// Logs the expiry totals that are due, if the clock has entered a new minute since
+    /// `before_ms`.
     pub(crate) fn flush_expiry_events(&mut self, before_ms: u64) -> Result<(), StoreError> {
         if before_ms / EVENT_INTERVAL_MS != self.now_ms / EVENT_INTERVAL_MS {
             self.emit_expiries("", BTreeMap::new())?;
@@ -140,6 +145,7 @@ impl Context<'_> {
         for disk in disks {
             self.emit_bad(disk, 0);
         }
+
         let now = self.now_ms;
         let is_recent = |(last, unreported): &(u64, u64)| {
             *unreported > 0 || now < last.saturating_add(EVENT_INTERVAL_MS)
@@ -161,6 +167,7 @@ impl Context<'_> {
             since_line,
             arrived,
         } = std::mem::take(&mut self.derived.counters.moves);
+
         for (reason, (_, slots)) in since_line.into_iter().filter(|(_, (_, slots))| *slots > 0) {
             self.emit(EventKind::SlotsMove {
                 reason: reason.as_str().into(),
@@ -185,11 +192,13 @@ impl Context<'_> {
             self.flush_move_events();
         }
         self.flush_bad_piece_events();
+
         let counters = &mut self.derived.counters;
         let level_before = counters.level;
         let halted_before = counters.halted;
         counters.level = level;
         counters.halted = halted.is_some();
+
         if level_before != level {
             self.emit(EventKind::Capacity { level, ratio_ppm });
         }

@@ -1,4 +1,5 @@
-//! Presents stored objects, versions, delete markers and uploads to the lifecycle rules.
+//! Turns stored objects, versions, delete markers and uploads into candidates for the lifecycle
+//! rules.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use crate::history::{Located, StoredVersion};
 use crate::keys;
 use crate::txn::Txn;
 
-/// The highest `keep` of a rule.
+/// Maximum number of noncurrent versions that a rule can exempt with `keep`.
 pub(crate) const MAX_KEPT: u32 = 100;
 
 /// The monitored mirror of a bucket whose last complete pass is the oldest.
@@ -27,6 +28,8 @@ pub(crate) struct SlowestMirror {
 }
 
 impl SlowestMirror {
+    /// Returns whether the candidate has content that is too new for the mirror's last complete
+    /// pass.
     pub(crate) fn may_lack(&self, candidate: &Candidate<'_>) -> bool {
         candidate.size.is_some() && candidate.written_ms >= self.complete_ms
     }
@@ -40,7 +43,8 @@ impl Txn<'_> {
         Ok(self.get(&keys::mirror_passes(bucket))?.unwrap_or_default())
     }
 
-    /// Returns the mirror for which a bucket's expiry waits at this feature level.
+    /// Returns the mirror that must copy a bucket's objects before they can expire. Returns `None`
+    /// below the feature level `GUARDED_EXPIRY`.
     pub(crate) fn slowest_mirror(
         &self,
         bucket: &BucketName,
@@ -76,11 +80,13 @@ impl Txn<'_> {
         if rules.is_empty() || version.entry.is_some() {
             return Ok(None);
         }
+
         let candidate = self.candidate(&bucket.name, &rules, name, Item::Current)?;
         Ok(candidate.and_then(|candidate| lifecycle::expiry(&rules, &bucket.rules, &candidate)))
     }
 
-    /// Returns an item as `rules` see it, unless it is gone, or is a delete marker that hides versions.
+    /// Describes an item for evaluation against `rules`. Returns `None` if the item no longer
+    /// exists, or is a delete marker that hides versions.
     pub(crate) fn candidate<'n>(
         &self,
         bucket: &BucketName,
@@ -102,6 +108,7 @@ impl Txn<'_> {
                 ..bare(object.modified_ms, standing)
             }))
         };
+
         let current = keys::object(bucket, name);
         let number = match item {
             Item::Upload(id) => return Ok(Some(bare(id.started_ms(), Standing::Upload))),
@@ -112,6 +119,7 @@ impl Txn<'_> {
             }
             Item::Numbered(number) => number,
         };
+
         let entry = self.history_entry(bucket, name, VersionId::Number(number))?;
         let noncurrent = |since_ms| {
             self.count_newer(bucket, rules, name, number)
@@ -126,6 +134,7 @@ impl Txn<'_> {
             }
             return Ok((newest.len() == 1).then(|| bare(at_ms, Standing::LoneMarker)));
         }
+
         let key = keys::trash(bucket, name, number);
         let Some(removed) = self.get::<TrashRecord>(&key)? else {
             return Ok(None);
@@ -141,8 +150,9 @@ impl Txn<'_> {
         )
     }
 
-    /// Counts the noncurrent versions that are newer than `number`, as far as the rules need. Behind very many delete
-    /// markers the count is too low, which keeps a version.
+    /// Counts the noncurrent versions that are newer than `number`, reading only as much history as
+    /// the rules need. If the history has very many delete markers, the count may be too low, which
+    /// errs towards keeping a version.
     fn count_newer(
         &self,
         bucket: &BucketName,
@@ -158,6 +168,7 @@ impl Txn<'_> {
             }
         };
         let needed = rules.iter().map(keep).max().unwrap_or(0) as usize;
+
         let mut newest = self.history(bucket, name, needed)?;
         if newest.iter().any(|entry| entry.marker_ms.is_some()) {
             newest = self.history(bucket, name, 2 * needed + 16)?;

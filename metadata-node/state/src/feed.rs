@@ -47,6 +47,7 @@ impl FeedRing {
         let Some((base, _)) = range.filter(|&(_, last)| last == applied) else {
             return Ok(ring);
         };
+
         ring.base = base;
         for (_, value) in
             store.scan(keys::FEED_ENTRIES, Some(&keys::feed_entry(base)), MAX_ITEMS)?
@@ -76,6 +77,7 @@ impl FeedRing {
         }
         self.entries
             .extend(items.into_iter().map(|item| (index, item)));
+
         while self.entries.len() > MAX_ITEMS {
             // Evict all items of a Raft entry together, so that `base` never splits an entry.
             let Some(oldest) = self.entries.front().map(|e| e.0) else {
@@ -87,6 +89,7 @@ impl FeedRing {
             self.base = oldest;
             self.unsaved.insert(keys::feed_entry(oldest), None);
         }
+
         // Exceeding the limit doubles the capacity, and a ring eventually touches all of it. Give the excess
         // back.
         self.entries.shrink_to(MAX_ITEMS + PAGE);
@@ -110,6 +113,7 @@ impl FeedRing {
                 position: self.last,
             };
         }
+
         let start = self.entries.partition_point(|(i, _)| *i <= position);
         let mut items = Vec::new();
         let mut reached = self.last.max(position);
@@ -126,6 +130,7 @@ impl FeedRing {
                 items.push(item.clone());
             }
         }
+
         if !more {
             reached = self.last.max(position);
         }
@@ -157,6 +162,7 @@ mod tests {
             ring.push(11 + i, (0..100).map(|k| chunk(i as u32 * 100 + k)));
         }
         assert_eq!(ring.page(9, |_| true), FeedPage::Behind { position: 210 });
+
         let mut position = 10;
         let mut all = Vec::new();
         loop {
@@ -175,6 +181,7 @@ mod tests {
                 FeedPage::Behind { .. } => panic!("not behind"),
             }
         }
+
         assert_eq!(position, 210);
         assert_eq!(all, (0..20_000).map(chunk).collect::<Vec<_>>());
     }
@@ -185,6 +192,7 @@ mod tests {
         for i in 1..=40u64 {
             ring.push(i, (0..4096).map(chunk));
         }
+
         assert!(ring.entries.len() <= MAX_ITEMS);
         assert_eq!(ring.entries.front().map(|e| e.0), Some(ring.base + 1));
         assert!(matches!(ring.page(0, |_| true), FeedPage::Behind { .. }));
@@ -203,8 +211,10 @@ mod tests {
             ring.save(&mut changes);
             store.apply(&changes).unwrap();
         }
+
         assert_eq!(store.scan(keys::FEED_ENTRIES, None, 10).unwrap().len(), 4);
         assert_eq!(store.freeze_all().unwrap().count(), 0);
+
         let loaded = FeedRing::load(&store, 6).unwrap();
         assert!(
             (0..8).all(|position| loaded.page(position, |_| true) == ring.page(position, |_| true))

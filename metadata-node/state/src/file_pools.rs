@@ -1,7 +1,8 @@
 //! Decides which pools must keep a file.
 //!
-//! A file is stored once per pool, however many objects refer to it. Each bucket that refers to it needs it in one pool:
-//! where the bucket has moved it, or else in the bucket's own. A move releases the pools that no bucket needs.
+//! A file is stored once per pool, however many objects refer to it. Each bucket that refers to the
+//! file needs a copy in one pool: the pool to which the bucket has moved the file, or else the
+//! bucket's own pool. A move releases the copies that no bucket needs.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +15,21 @@ use wmall_proto::{ErrorCode, FileId, PoolId, RpcError, Topology};
 use crate::keys;
 use crate::txn::Txn;
 
-/// A file that more buckets refer to stays in all its pools.
+/// Maximum number of a file's buckets that are examined. A file in more buckets stays in all its
+/// pools.
 const MAX_BUCKETS: usize = 256;
 /// The lowest rate limit, in bytes per second.
 const MIN_RATE: u64 = 1 << 10;
 
-/// The pool to which each bucket, by its `made_at`, has moved a file.
+/// The pool to which each bucket has moved a file, keyed by the bucket's `made_at`.
 pub(crate) type Placement = BTreeMap<u64, PoolId>;
 
 pub(crate) fn placement(txn: &Txn<'_>, file: &FileId) -> Result<Placement, StoreError> {
     Ok(txn.get(&keys::placement(file))?.unwrap_or_default())
 }
 
-/// Returns the pools of a file that nothing needs. The index of references must be complete.
+/// Returns the pools whose copy of a file no bucket needs. The index of references must be
+/// complete.
 pub(crate) fn unneeded_pools(
     txn: &Txn<'_>,
     file: &FileId,
@@ -36,6 +39,7 @@ pub(crate) fn unneeded_pools(
     let prefix = keys::references(file);
     let mut unneeded = record.pools.clone();
     let mut after = None::<Vec<u8>>;
+
     for _ in (0..=MAX_BUCKETS).take_while(|_| record.pin == Pin::None) {
         let Some(key) = txn.first_after(&prefix, after.as_deref(), 1)?.pop() else {
             return Ok(if after.is_some() {
@@ -50,13 +54,17 @@ pub(crate) fn unneeded_pools(
         let Some(bucket) = txn.get::<Bucket>(&keys::bucket(&name))? else {
             break;
         };
+
         let needed = placement.get(&bucket.made_at).unwrap_or(&bucket.pool);
-        // It is not recorded which pool holds a multipart part, or a file whose bucket is still moving.
+        // Keep all pools: nothing records which pool is needed by a multipart part, or by a file
+        // whose bucket is still moving.
         let is_part = key.get(keys::references_in(file, &name).len()) == Some(&b'P');
         if is_part || !record.pools.contains(needed) {
             break;
         }
+
         unneeded.retain(|pool| pool != needed);
+        // Seek past this bucket's references, whose keys have a zero byte after the name.
         after = Some([&prefix, name.as_str().as_bytes(), &[1]].concat());
     }
     Ok(Vec::new())
@@ -74,6 +82,7 @@ pub(crate) fn pool_to_read(
     } else {
         None
     };
+
     let needed = moved_to
         .into_iter()
         .chain([bucket.pool])
@@ -101,6 +110,7 @@ pub(crate) fn check_destination(
             .hint("`wmall pool ls` lists the pools")
     };
     let pool = topology.pool_named(&to.pool).ok_or_else(missing)?.id;
+
     let is_redundant = |pool| {
         topology
             .pools
@@ -116,6 +126,7 @@ pub(crate) fn check_destination(
             RpcError::new(ErrorCode::Unsafe, reason).hint("choose a pool with replicas or parity")
         );
     }
+
     if to.bytes_per_second.is_some_and(|rate| rate < MIN_RATE) {
         return Err(RpcError::new(
             ErrorCode::OutOfBounds,

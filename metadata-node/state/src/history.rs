@@ -1,7 +1,8 @@
 //! The records of versioning, and the lookups that commands and queries share.
 //!
-//! A name's history lists its noncurrent versions and delete markers. The content of a noncurrent version is the removed
-//! version with the same number. If a name has a history and no current object, its newest entry is a delete marker.
+//! A name's history lists its noncurrent versions and delete markers. The content of a noncurrent
+//! version is stored as a `TrashRecord` with the same number. If a name has a history and no
+//! current object, its newest entry is a delete marker.
 
 use bincode::{Decode, Encode};
 use wmall_kv::StoreError;
@@ -13,7 +14,8 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use crate::keys;
 use crate::txn::Txn;
 
-/// Returns the highest origin that a version from `written_ms` can have, given the skew of clocks.
+/// Returns the highest origin that a version written at `written_ms` can have, allowing for clock
+/// skew.
 ///
 /// Release 0.3.0 issued higher version numbers after some rebuilds.
 pub(crate) fn highest_origin(written_ms: u64) -> u64 {
@@ -29,7 +31,8 @@ pub(crate) struct BucketHistory {
     pub(crate) markers: u64,
 }
 
-/// What is stored beside an object or a removed version, unless it is the default.
+/// The version id, tags and lock of an object or a removed version. Not stored if all have their
+/// default values.
 #[derive(Default, PartialEq, Encode, Decode)]
 pub(crate) struct Labels {
     pub(crate) id: VersionId,
@@ -37,11 +40,12 @@ pub(crate) struct Labels {
     pub(crate) lock: ObjectLock,
 }
 
+/// A noncurrent version or a delete marker in a name's history.
 #[derive(Clone, Copy, Encode, Decode)]
 pub(crate) struct HistoryEntry {
     pub(crate) number: u64,
     pub(crate) id: VersionId,
-    /// The time of a delete marker.
+    /// When the delete marker was created, or `None` if the entry is a version.
     pub(crate) marker_ms: Option<u64>,
 }
 
@@ -55,6 +59,7 @@ pub(crate) struct StoredVersion {
     pub(crate) entry: Option<HistoryEntry>,
 }
 
+/// The result of looking up a version: a version with content, or a delete marker.
 pub(crate) enum Located {
     Version(StoredVersion),
     Marker(HistoryEntry),
@@ -69,7 +74,7 @@ impl Txn<'_> {
         Ok(self.bucket_history(bucket)?.versioning)
     }
 
-    /// Returns an id as callers see it: only in a bucket with versioning.
+    /// Returns the version id to report to callers, or `None` if the bucket's versioning is off.
     pub(crate) fn shown_id(
         &self,
         bucket: &BucketName,
@@ -92,7 +97,8 @@ impl Txn<'_> {
         })
     }
 
-    /// Returns the first unused number from `least` on that sorts above a name's whole history.
+    /// Returns the lowest unused version number that is at least `least` and above a name's whole
+    /// history.
     pub(crate) fn number_on_top(
         &self,
         bucket: &BucketName,
@@ -148,6 +154,7 @@ impl Txn<'_> {
         if entry.marker_ms.is_some() {
             return Ok(Located::Marker(entry));
         }
+
         let key = keys::trash(bucket, name, entry.number);
         let missing = || {
             StoreError(format!(
@@ -164,6 +171,8 @@ impl Txn<'_> {
         }))
     }
 
+    /// Looks up a version or delete marker by id. Without an id, returns the current object, or
+    /// else the newest history entry.
     pub(crate) fn locate(
         &self,
         VersionRef {
@@ -184,6 +193,7 @@ impl Txn<'_> {
                 })));
             }
         }
+
         let entry = match version {
             _ if self.versioning(bucket)? == Versioning::Off => None,
             Some(id) => self.history_entry(bucket, name, *id)?,
@@ -205,6 +215,7 @@ impl StoredVersion {
         bypass: bool,
     ) -> Result<(), RpcError> {
         check_retention(bucket, name, &self.record, now_ms)?;
+
         let why = match self
             .labels
             .lock
@@ -220,6 +231,7 @@ impl StoredVersion {
             }
             None => return Ok(()),
         };
+
         let reason = format!(
             "version {} of {}/{name} is {why}",
             self.labels.id, bucket.name
@@ -228,6 +240,7 @@ impl StoredVersion {
     }
 }
 
+/// Fails with `Locked` if the bucket's retention rule still protects the object.
 pub(crate) fn check_retention(
     bucket: &Bucket,
     name: &ObjectName,
@@ -238,6 +251,7 @@ pub(crate) fn check_retention(
     if bucket.rules.retention_ms == 0 || now_ms >= until {
         return Ok(());
     }
+
     if bucket.rules.retention_ms == RETAIN_FOREVER_MS {
         let reason = format!(
             "{}/{name} is locked forever by the bucket's retention rule",
@@ -245,6 +259,7 @@ pub(crate) fn check_retention(
         );
         return Err(RpcError::new(ErrorCode::Locked, reason));
     }
+
     let left = std::time::Duration::from_millis(until - now_ms);
     let reason = format!(
         "{}/{name} is locked by the bucket's retention rule for another {} s",

@@ -98,7 +98,8 @@ pub(crate) fn layout(owner: &[u8]) -> Vec<u8> {
     key(b'X', &[owner])
 }
 
-/// Key of the origin of the version `null` under `owner`, unless that is the time of its write.
+/// Key of the origin of the version `null` under `owner`. If the key is absent, the origin is
+/// derived from the time of the write.
 pub(crate) fn origin(owner: &[u8]) -> Vec<u8> {
     [b"Eo", owner].concat()
 }
@@ -117,7 +118,7 @@ pub(crate) fn history(bucket: &BucketName, name: &ObjectName) -> Vec<u8> {
     [&histories(bucket), name.as_str().as_bytes(), &[0]].concat()
 }
 
-/// The number is inverted, so that the newest entry is first.
+/// Key of a history entry. The number is inverted, so that the newest entry sorts first.
 pub(crate) fn history_entry(bucket: &BucketName, name: &ObjectName, number: u64) -> Vec<u8> {
     [&history(bucket, name)[..], &(!number).to_be_bytes()].concat()
 }
@@ -281,7 +282,7 @@ pub(crate) fn keyring(bucket: &BucketName) -> Vec<u8> {
 /// Key of the policy for read grants.
 pub(crate) const GRANTS: &[u8] = b"D";
 
-/// Key prefix of the index of what refers to a file.
+/// Key prefix of the index of references to a file.
 pub(crate) fn references(file: &FileId) -> Vec<u8> {
     key(b'F', &[&file.0])
 }
@@ -452,6 +453,7 @@ pub(crate) fn part_owner(upload: &UploadId, pool: PoolId, part: u32) -> Vec<u8> 
 pub(crate) const TOKENS: &[u8] = b"j";
 pub(crate) const USERS: &[u8] = b"i";
 pub(crate) const REVOKED: &[u8] = b"v";
+/// Key prefix of the audit log.
 pub(crate) const ACTS: &[u8] = b"z";
 
 pub(crate) fn token(id: &TokenId) -> Vec<u8> {
@@ -489,6 +491,7 @@ pub(crate) fn holder(actor: &Actor) -> Vec<u8> {
     )
 }
 
+/// Key prefix of each data node's registered process and the start counts of its disks.
 pub(crate) const STARTS: &[u8] = b"S";
 
 pub(crate) fn starts(node: &NodeName) -> Vec<u8> {
@@ -530,6 +533,7 @@ pub(crate) fn usage_record(at_ms: u64) -> Vec<u8> {
     [USAGE_HISTORY, &at_ms.to_be_bytes()].concat()
 }
 
+/// Key of the cached responses of the Raft entry at `index`.
 pub(crate) fn answers(index: u64) -> Vec<u8> {
     key(b'q', &[&index.to_be_bytes()])
 }

@@ -156,6 +156,7 @@ impl State {
                 },
             );
         }
+
         let topology = derived.topology.clone();
         let page = derived.feed.page(position, |item| match item {
             FeedItem::Released { disk, .. } => disks.contains(disk),
@@ -187,12 +188,13 @@ impl State {
         derived.recent.since(known, &derived.topology)
     }
 
-    /// Returns those of `disks` that have backfill work: repair tickets or dirty slots. Skips untrusted
-    /// disks.
+    /// Filters `disks` down to the trusted disks that have backfill work: repair tickets or dirty
+    /// slots.
     pub fn work_of(&self, disks: &[DiskId]) -> Vec<DiskId> {
         let derived = self.read();
         let rows = || derived.topology.pools.values().flat_map(|t| &t.rows);
         let dirty = |disk: DiskId| rows().any(|row| row.dirty_mark(disk).is_some());
+
         // A disk that is only the source of a move does not need to fetch its missing pieces.
         let has_slot = |disk: DiskId, group: &PgKey| {
             derived
@@ -208,6 +210,7 @@ impl State {
                     .any(|((d, group), &n)| d == disk && n > 0 && has_slot(*d, group))
         };
         let trusted = |disk: &DiskId| derived.topology.trusts(*disk);
+
         disks
             .iter()
             .copied()
@@ -227,6 +230,7 @@ impl State {
         let pairs = self.store.freeze_all()?;
         let applied = self.applied();
         drop(still);
+
         for pair in pairs {
             let (key, value) = pair?;
             each(&key, &value)?;
@@ -245,6 +249,7 @@ impl State {
         self.store.tidy();
         let still = self.changing();
         let beside = self.store.beside()?;
+
         let mut batch = Vec::new();
         let mut bytes = 0;
         for pair in pairs {
@@ -258,14 +263,17 @@ impl State {
         }
         beside.apply(&Changes::from_iter(batch))?;
         beside.flush();
+
         let loaded = Derived::load(&*beside)?;
         drop(beside);
+
         let mut derived = self.write();
         self.store.swap_in()?;
         *derived = loaded;
         self.publish_clock(derived.counters.clock);
         drop(derived);
         drop(still);
+
         self.store.tidy();
         Ok(())
     }
@@ -287,12 +295,14 @@ impl State {
     pub fn begin_again(&self, members: Membership) -> Result<(), StoreError> {
         let _still = self.changing();
         let mut derived = self.write();
+
         derived.applied.membership.membership = members;
         derived.counters.deletion_held = true;
         // Only the nodes' own clocks can tell how old the snapshot is.
         derived.counters.clock.may_jump = true;
         derived.counters.feed_epoch = NO_EPOCH;
         derived.counters.topology_version += RESTORE_VERSION_STEP;
+
         // Slots may have moved since the snapshot, and their previous disks may have dropped the pieces. So
         // every disk must re-verify its placement groups, and no move source counts. Versions are raised so
         // that no stored piece has a newer replica set version than those handed out from here on.
@@ -312,6 +322,7 @@ impl State {
                 rows.insert(key, Some(wmall_proto::codec::encode(&row)));
             }
         }
+
         let applied = serde_json::to_vec(&derived.applied).unwrap_or_default();
         let counters = wmall_proto::codec::encode(&derived.counters);
         let mut changes = Changes::from([
@@ -322,6 +333,7 @@ impl State {
         if self.has_access_to_hold(derived.counters.feature_level)? {
             changes.insert(keys::ACCESS_HELD.to_vec(), Some(Vec::new()));
         }
+
         // The snapshot cannot know which data node processes are running.
         let starts = derived.starts.iter().map(|(node, starts)| {
             (
@@ -332,6 +344,7 @@ impl State {
         changes.extend(starts);
         // Any of the join tokens may have been used since the snapshot was taken.
         changes.extend(derived.join_tokens.keys().map(|id| (keys::token(id), None)));
+
         self.store.apply_owned(changes)?;
         *derived = Derived::load(&*self.store)?;
         self.publish_clock(derived.counters.clock);

@@ -81,6 +81,7 @@ impl Context<'_> {
         if chunks <= MAX_INLINE_RELEASE {
             return self.release_list(list, pools);
         }
+
         self.txn.put(
             keys::release(list),
             &Release {
@@ -123,6 +124,7 @@ impl State {
         let _one_index = self.read();
         let mut lists = Vec::new();
         let mut left = chunks;
+
         for (key, value) in self.store.scan(keys::RELEASES, None, PAGE)? {
             let Some(list) = keys::parse_release(&key) else {
                 continue;
@@ -132,6 +134,7 @@ impl State {
             if work > left && !lists.is_empty() {
                 break;
             }
+
             lists.push(list);
             left = left.saturating_sub(work);
         }

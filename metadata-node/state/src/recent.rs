@@ -43,6 +43,7 @@ impl RecentDeltas {
             *self = Self::new(version);
             return;
         }
+
         self.changes.push_back((version, part));
         while self.changes.len() > MAX_CHANGES {
             self.base = self
@@ -59,6 +60,7 @@ impl RecentDeltas {
         if known == 0 || known < self.base || known >= topology.version {
             return None;
         }
+
         let first = self
             .changes
             .partition_point(|&(version, _)| version <= known);
@@ -70,10 +72,12 @@ impl RecentDeltas {
                 ChangedPart::Rest | ChangedPart::All => rest = true,
             }
         }
+
         let all: usize = topology.pools.values().map(|t| t.rows.len()).sum();
         if groups.len() * 2 > all {
             return None;
         }
+
         let row = |group: PgKey| Some((group, topology.row(group)?.clone()));
         let rows = groups.into_iter().map(row).collect::<Option<Vec<_>>>()?;
         let rest = rest.then(|| MapRest {
@@ -144,20 +148,24 @@ mod tests {
             recent.push(map.version, *part);
             versions.push(map.clone());
         }
+
         for known in &versions[..4] {
             let changes = recent.since(known.version, &map).unwrap();
             let mut brought_up = known.clone();
             assert!(brought_up.change(changes));
             assert_eq!(brought_up, map, "from {}", known.version);
         }
+
         assert_eq!(recent.since(12, &map).unwrap().rows.len(), 1);
         assert_eq!(recent.since(9, &map), None, "before what is remembered");
         assert_eq!(recent.since(14, &map), None, "nothing is new");
+
         let changes = recent.since(11, &map).unwrap();
         assert!(
             !versions[0].clone().change(changes),
             "to another version than it is for"
         );
+
         recent.push(15, ChangedPart::All);
         map.version = 15;
         assert_eq!(recent.since(14, &map), None, "a pool is new");
@@ -171,21 +179,25 @@ mod tests {
             map.version += 1;
             recent.push(map.version, ChangedPart::Row((PoolId(1), PgId(n))));
         }
+
         assert_eq!(recent.since(0, &map), None, "all of it is asked for");
         let more = map.pools[&PoolId(1)].rows.len() - 1;
         assert!(more > 2 && recent.since(1, &map).is_some());
+
         map.pools.get_mut(&PoolId(1)).unwrap().rows.truncate(3);
         assert_eq!(
             recent.since(1, &map),
             None,
             "two of three rows are most of it"
         );
+
         map.pools
             .get_mut(&PoolId(1))
             .unwrap()
             .rows
             .resize(4, PgRow::new(vec![]));
         assert_eq!(recent.since(1, &map).unwrap().rows.len(), 2);
+
         for _ in 0..MAX_CHANGES {
             map.version += 1;
             recent.push(map.version, ChangedPart::Row((PoolId(1), PgId(0))));

@@ -67,7 +67,8 @@ pub struct Auditor {
     parts: Vec<StagedPart>,
     pools: BTreeMap<PoolId, PoolCounters>,
     marked: PoolCounters,
-    /// Chunks that are marked for deletion although referenced, or neither.
+    /// Number of chunks that are marked for deletion although referenced, or unmarked although
+    /// unreferenced.
     wrongly_marked: u64,
     /// Number of stored shard digests, by pool. `striped` holds the expected number per chunk.
     digests: BTreeMap<PoolId, u64>,
@@ -101,6 +102,7 @@ impl Auditor {
                 .map(u64::from_be_bytes)
                 .ok_or_else(bad)
         };
+
         match key.first() {
             Some(b'k') => self.counters = decode(value)?,
             Some(b'f') => self.take_file(FileId(digest(1)?), &decode(value)?),
@@ -205,6 +207,7 @@ impl Auditor {
         self.unused_files += u64::from(record.references == 0 && record.pin == Pin::None);
         self.references.names.expect(id, record.references);
         self.references.indexed.expect(id, record.references);
+
         for (at, length) in list_lengths(record).enumerate() {
             // No list has the number 0, so a missing one is reported.
             self.references
@@ -221,6 +224,7 @@ impl Auditor {
             sum.chunks += 1;
             sum.bytes += u64::from(record.length);
         }
+
         self.wrongly_marked += u64::from(is_marked != (record.references == 0));
         self.references.chunks.expect((pool, id), record.references);
     }
@@ -233,6 +237,7 @@ impl Auditor {
                 troubles.push(format!("{what}: expected {says}, but counted {counted}"));
             }
         };
+
         let c = &self.counters;
         let chunks = self.pools.values().map(|pool| pool.chunks).sum();
         check("files", c.files, self.files);
@@ -252,6 +257,7 @@ impl Auditor {
             self.condemned,
         );
         check("chunks in all placement groups", self.groups, chunks);
+
         for (disk, count) in &c.tickets {
             check(
                 &format!("repair tickets of {disk}"),
@@ -259,6 +265,7 @@ impl Auditor {
                 self.tickets.get(disk).copied().unwrap_or(0),
             );
         }
+
         check(
             "event log records",
             c.events.min(wmall_proto::event::MAX_EVENTS),
@@ -280,6 +287,7 @@ impl Auditor {
             1,
             u64::from(last == c.last_act),
         );
+
         self.check_pools(&mut check);
         check(
             "files that are neither referenced nor pinned",
@@ -291,6 +299,7 @@ impl Auditor {
             0,
             self.wrongly_marked,
         );
+
         let unknown = |name: &&String| !self.buckets.contains_key(*name);
         check(
             "nonexistent buckets that contain objects",
@@ -319,6 +328,7 @@ impl Auditor {
                 bucket.trash_bytes + counted.shared_bytes,
                 counted.trash_bytes,
             );
+
             let meant = |part: &StagedPart| {
                 part.bucket
                     .as_ref()
@@ -336,6 +346,7 @@ impl Auditor {
                 staged.sum(),
             );
         }
+
         troubles.extend(self.references.differences(self.is_indexed));
         troubles.truncate(MAX_INCONSISTENCIES);
         Audit {
@@ -360,10 +371,12 @@ impl Auditor {
                 says.bytes,
                 counted.bytes,
             );
+
             let digests = says.chunks * self.striped.get(pool).copied().unwrap_or(0);
             let there = self.digests.get(pool).copied().unwrap_or(0);
             check(&format!("shard digests in pool {}", pool.0), digests, there);
         }
+
         check(
             "chunks marked for deletion",
             self.counters.condemned.chunks,

@@ -39,6 +39,7 @@ impl Context<'_> {
         if wanted == 0 {
             return Ok(());
         }
+
         let bound: Option<Vec<PieceDigest>> = self.txn.get(&keys::digests(pool, chunk))?;
         let differs = |slot: &&u8| {
             let slot = usize::from(**slot);
@@ -71,6 +72,7 @@ impl Context<'_> {
         let Some(known) = bound.get_mut(usize::from(slot)) else {
             return Ok(false);
         };
+
         if *known == UNKNOWN_DIGEST {
             *known = *digest;
             self.txn.put(key, &bound);

@@ -15,7 +15,9 @@ const MAX_CACHED_VALUE_BYTES: usize = 256;
 
 pub(crate) struct Txn<'a> {
     store: &'a dyn Store,
+    /// The writes of the batch's earlier commands that succeeded.
     kept: Changes,
+    /// The writes of the current command.
     pending: Changes,
     /// Read cache. The database does not change during a batch, and a command often reads a key once to
     /// validate and again to update it.
@@ -42,8 +44,10 @@ impl<'a> Txn<'a> {
         {
             return known.as_deref().map(decode).transpose();
         }
+
         let stored = self.store.get(key)?;
         let value = stored.as_deref().map(decode).transpose();
+
         if read.len() >= READ_CACHE_ENTRIES {
             read.clear();
         }
@@ -70,6 +74,7 @@ impl<'a> Txn<'a> {
             };
             last = page.into_iter().map(|(key, _)| key).rfind(stays).or(last);
         }
+
         for changes in [&self.kept, &self.pending] {
             let under = changes
                 .range(prefix.to_vec()..)
@@ -115,6 +120,7 @@ impl<'a> Txn<'a> {
                     .filter(|k| changed(k).is_none_or(Option::is_some)),
             );
         }
+
         for changes in [&self.kept, &self.pending] {
             let under = changes
                 .range(prefix.to_vec()..)
@@ -147,6 +153,7 @@ impl<'a> Txn<'a> {
                 found.insert(key);
             }
         }
+
         for changes in [&self.kept, &self.pending] {
             for (key, value) in changes.range(low.to_vec()..=high.to_vec()) {
                 if value.is_some() {
@@ -189,7 +196,7 @@ impl<'a> Txn<'a> {
         self.pending.insert(key, None);
     }
 
-    /// Moves a value, if there is one, to another key or, with `None`, removes it.
+    /// Moves the value under `from`, if any, to the key `to`. Removes the value if `to` is `None`.
     pub(crate) fn rename<T: Encode + Decode<()>>(
         &mut self,
         from: Vec<u8>,

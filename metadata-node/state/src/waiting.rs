@@ -49,7 +49,9 @@ struct Own {
 /// Totals of all staged parts, overall and by principal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct WaitingParts {
+    /// Bytes charged to the shared budget.
     room: u64,
+    /// Bytes charged to the reserve for nodes and operators.
     reserve: u64,
     holders: BTreeMap<Actor, Own>,
 }
@@ -91,6 +93,7 @@ impl WaitingParts {
             );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint(HINT));
         }
+
         let part = WAITING.admit(self.standing(owner), owner.role.is_privileged(), bytes);
         match part {
             Ok(part) => {
@@ -135,6 +138,7 @@ impl WaitingParts {
         let Some(own) = self.holders.get_mut(&part.owner) else {
             return;
         };
+
         lower(&mut own.bytes, part.bytes);
         if let Some(parts) = own.uploads.get_mut(&upload) {
             lower(parts, 1);
@@ -145,6 +149,7 @@ impl WaitingParts {
         if own.uploads.is_empty() {
             self.holders.remove(&part.owner);
         }
+
         let sum = if part.reserved {
             &mut self.reserve
         } else {
@@ -185,9 +190,11 @@ mod tests {
             waiting.add(upload(n), &part);
             Ok(part)
         };
+
         let first = add(&hoarder, 1, 300).unwrap();
         assert_eq!(add(&hoarder, 1, 213), Err(ErrorCode::OutOfBounds));
         add(&hoarder, 1, 212).unwrap();
+
         // Other principals use up the budget, except for the share kept for small users.
         for (n, mib) in [500, 500, 100, 100, 100, 65, 65].into_iter().enumerate() {
             let _ = add(&actor(Role::Client, &format!("other-{n}")), 2, mib);
@@ -195,8 +202,10 @@ mod tests {
         let late = actor(Role::Client, "late");
         assert_eq!(add(&late, 3, 65), Err(ErrorCode::Busy));
         add(&late, 3, 64).unwrap();
+
         let operator = add(&actor(Role::Admin, "op"), 4, 65).unwrap();
         assert!(operator.reserved && !first.reserved);
+
         waiting.remove(upload(1), &first);
         assert_eq!(waiting.standing(&hoarder).own, 212 * MIB);
         waiting.remove(upload(4), &operator);
@@ -213,14 +222,17 @@ mod tests {
             waiting.add(upload(n), &part);
             parts.push(part);
         }
+
         let more = waiting.admit(&who, upload(999), 10).unwrap_err();
         assert_eq!(more.code, ErrorCode::OutOfBounds);
         assert!(
             waiting.admit(&who, upload(5), 10).is_ok(),
             "one that has begun goes on"
         );
+
         waiting.remove(upload(5), &parts[5]);
         assert!(waiting.admit(&who, upload(999), 10).is_ok());
+
         for (n, part) in parts.iter().enumerate().filter(|(n, _)| *n != 5) {
             waiting.remove(upload(n as u64), part);
         }

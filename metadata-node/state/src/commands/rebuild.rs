@@ -28,8 +28,9 @@ use crate::recent::ChangedPart;
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// After a restore, the map's version follows the clock. As a log index it would overflow the version
-/// numbers of objects.
+/// Upper bound for the map version from which a rebuilt state takes its first log index. After a
+/// restore, the map version follows the clock, and a log index that large would overflow the
+/// version numbers of objects.
 const MAX_FIRST_INDEX: u64 = 1 << 32;
 
 /// The disks that store a piece of each chunk.
@@ -74,6 +75,7 @@ impl FoundPieces<'_> {
         Ok(judged)
     }
 
+    /// Returns the slots of a chunk's replica set whose disks store a piece.
     fn slots(&self, pool: PoolId, chunk: &ChunkId) -> Vec<u8> {
         let disks = self
             .holders
@@ -86,11 +88,13 @@ impl FoundPieces<'_> {
             .collect()
     }
 
+    /// Returns the digest of each shard by slot, or an empty list if the pool is not erasure-coded.
     fn digests(&self, pool: PoolId, chunk: &ChunkId) -> Vec<PieceDigest> {
         let scheme = self.map.pools.get(&pool).map(|t| t.pool.scheme);
         let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
             return Vec::new();
         };
+
         let mut digests = vec![UNKNOWN_DIGEST; scheme.width()];
         for (slot, digest) in self.shards.get(&(pool, *chunk)).into_iter().flatten() {
             digests
@@ -108,6 +112,7 @@ fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
     let chunks = manifest.chunks();
     let blocks = manifest.blocks();
     let full = full_parts(chunks.len() as u64) as usize;
+
     let list = |number: usize| {
         let first = number * MAX_CHUNKS_PER_COMMIT;
         let end = if number < full {
@@ -125,8 +130,9 @@ fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
 }
 
 impl State {
-    /// Gives an empty state, or that of a backup, a cluster map: pools, replica sets, nodes, disks and revocations.
-    /// Clears dirty marks and repair tickets, since the disks are verified again after the restore.
+    /// Installs a cluster map (pools, replica sets, nodes, disks and revocations) in a state that
+    /// is empty or was loaded from a backup. Clears dirty marks and repair tickets, since the disks
+    /// are verified again after the restore.
     pub fn adopt_map(&self, map: &Topology) -> Result<(), StoreError> {
         let last = self.read().applied.log_id;
         let log_id = last.map_or(
@@ -136,6 +142,7 @@ impl State {
                 ..last
             },
         );
+
         self.amend(log_id.index, |context| {
             let counters = &mut context.derived.counters;
             counters.next_disk = map
@@ -150,6 +157,7 @@ impl State {
                 .fold(counters.next_pool, Ord::max);
             // Without a backup the nodes' releases are unknown. An operator raises the level again.
             counters.feature_level = counters.feature_level.max(Release::own().oldest_level);
+
             counters.tickets.clear();
             context.derived.tickets.clear();
             for outdated in [
@@ -161,6 +169,7 @@ impl State {
             ] {
                 context.remove_under(outdated)?;
             }
+
             context.txn.put(keys::REBUILT_AT.to_vec(), &log_id.index);
             context.change_topology(ChangedPart::Rest).members.clear();
             for (id, table) in &map.pools {
@@ -175,6 +184,7 @@ impl State {
             for revocation in &map.revoked {
                 context.adopt_revocation(revocation)?;
             }
+
             // The Raft membership is set up again from scratch.
             let mut clean = Topology {
                 members: Vec::new(),
@@ -190,6 +200,7 @@ impl State {
                     context.txn.put(keys::row(*id, PgId(number as u32)), row);
                 }
             }
+
             *context.change_topology(ChangedPart::All) = clean;
             context.derived.counters.topology_version = map.version;
             context.derived.applied.log_id = Some(log_id);
@@ -197,7 +208,7 @@ impl State {
         })
     }
 
-    /// Returns the files that only removed versions or an expiring pin keep.
+    /// Returns the files that are kept alive only by removed versions or by an expiring pin.
     pub fn expiring_files(&self) -> Result<std::collections::BTreeSet<FileId>, StoreError> {
         let mut versions = BTreeMap::<FileId, u64>::new();
         crate::txn::each(&*self.store, keys::DUE, |key, _| {
@@ -214,6 +225,7 @@ impl State {
             }
             Ok(())
         })?;
+
         let mut expiring = std::collections::BTreeSet::new();
         for (id, count) in versions {
             let record = self.file_record(&id)?;
@@ -257,18 +269,21 @@ impl State {
             .file_record(&id)?
             .map_or(Pin::Held, |record| record.pin);
         self.adopt_files(&[file], map, holders, shards)?;
+
         let index = self.read().index();
         self.amend(index, |context| {
             let (mut stored, _) = context.file(&id)?;
             if pin == Pin::None && !pins {
                 stored.record.pin = pin;
             }
+
             let first_copy = context.derived.counters.next_list + 1;
             context.leave_pools(&id, stored, left)?;
             // Delete the old chunks now. They have no pieces, and would count as lost.
             context.release_lists(&Vec::from_iter(
                 first_copy..=context.derived.counters.next_list,
             ))?;
+
             let old = left.iter().flat_map(|&pool| {
                 chunks.iter().map(move |&chunk| CondemnedChunk {
                     pool,
@@ -311,12 +326,14 @@ impl State {
             holders,
             shards,
         };
+
         self.amend(index, |context| {
             for FoundFile { pool, manifest } in files {
                 let mut lists = lists_of(manifest);
                 let Some((rest, rest_lengths)) = lists.pop() else {
                     continue;
                 };
+
                 let mut parts = Vec::with_capacity(lists.len());
                 for (ids, lengths) in lists {
                     for chunk in there.validate_pieces(context, *pool, &ids, &lengths)? {
@@ -325,6 +342,7 @@ impl State {
                     }
                     parts.push(context.store_list(&ids));
                 }
+
                 let judged = there.validate_pieces(context, *pool, &rest, &rest_lengths)?;
                 let commit = FileCommit {
                     upload: UploadId([0; 16]),
@@ -369,6 +387,7 @@ impl State {
         let record: ChunkRecord = self.chunk_record(pool, &chunk)?.ok_or_else(missing)?;
         let manifest = file_of_one_chunk(chunk, record.length).filter(|found| found == id);
         manifest.ok_or_else(missing)?;
+
         let record = FileRecord {
             size: u64::from(record.length),
             chunk_size: wmall_proto::chunk::DEFAULT_CHUNK_SIZE,
@@ -401,6 +420,7 @@ impl State {
             Err(Refusal::Store(error)) => return Err(error),
             Err(Refusal::Answer(error)) => return Err(StoreError(error.to_string())),
         }
+
         // No data node follows the commit feed during a rebuild.
         context.feed.clear();
         let changes = context.finish();
@@ -418,6 +438,7 @@ impl Context<'_> {
         if self.derived.counters.feed_epoch != NO_EPOCH {
             return Ok(Response::Done);
         }
+
         let tables = self.derived.topology.pools.values();
         let newest = tables
             .flat_map(|table| &table.rows)
@@ -427,9 +448,11 @@ impl Context<'_> {
         let rows_from = rows_from.max(newest.saturating_add(1));
         self.derived.counters.feed_epoch = epoch;
         self.derived.counters.rows_from = rows_from;
+
         // Raise the cluster map version too, since certificate revocation compares against it.
         let topology = Arc::make_mut(&mut self.derived.topology);
         topology.version = topology.version.max(rows_from);
+
         let mut rows = Vec::new();
         for (&pool, table) in &mut self.change_topology(ChangedPart::All).pools {
             for (number, row) in table.rows.iter_mut().enumerate() {

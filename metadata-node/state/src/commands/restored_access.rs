@@ -1,7 +1,8 @@
 //! Keeps a restore from reviving access that was withdrawn after the backup.
 //!
-//! Revocations are in the cluster map, so the data nodes still know them. No copy exists of removed access keys or of
-//! buckets that became private, so all keys and public buckets are on hold until an operator has reviewed them.
+//! Revocations are in the cluster map, so the data nodes still know them. Nothing records which
+//! access keys were removed or which buckets became private, so all keys and public buckets are on
+//! hold until an operator has reviewed them.
 
 use wmall_kv::StoreError;
 use wmall_proto::identity::{LONGEST_LIFE_MS, Revocation};
@@ -14,6 +15,7 @@ use crate::context::{Context, Outcome, Refusal};
 use crate::recent::ChangedPart;
 use crate::{State, keys};
 
+/// Returns whether `map` has neither this revocation nor a later revocation of the same actor.
 fn is_missing(map: &Topology, revocation: &Revocation) -> bool {
     let found = map
         .revoked
@@ -38,7 +40,7 @@ impl State {
             && (has(keys::ACCESS_KEYS)? || has(keys::PUBLIC)? || has(keys::SHARINGS)?))
     }
 
-    /// Returns those of a data node's revocations that the metadata lacks.
+    /// Filters a data node's revocations down to the ones that the metadata lacks.
     pub fn missing_revocations(&self, revoked: Vec<Revocation>) -> Vec<Revocation> {
         let map = self.topology();
         revoked
@@ -55,7 +57,9 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Applies the revocations that a second data node confirms, because a single one may lie.
+    /// Records the revocations that a data node reports after a restore. A single node may lie, so
+    /// a revocation is applied only once a second node has reported it, unless the cluster has just
+    /// one data node.
     pub(crate) fn merge_revocations(
         &mut self,
         node: &NodeName,
@@ -64,6 +68,7 @@ impl Context<'_> {
         if !self.derived.counters.deletion_held {
             return Ok(Response::Done);
         }
+
         let own = keys::witness(node);
         let mut confirmed = std::collections::BTreeSet::new();
         for other in self
@@ -75,6 +80,7 @@ impl Context<'_> {
             let reported: Vec<Revocation> = self.txn.get(other)?.unwrap_or_default();
             confirmed.extend(reported.into_iter().map(|one| (one.actor, one.before)));
         }
+
         let is_alone = self.derived.topology.nodes.len() < 2;
         for revocation in revoked
             .iter()
@@ -82,6 +88,7 @@ impl Context<'_> {
         {
             self.adopt_revocation(revocation)?;
         }
+
         self.txn.put(own, revoked);
         Ok(Response::Done)
     }
@@ -97,6 +104,7 @@ impl Context<'_> {
         if is_void || !is_missing(map, revocation) || map.revoked.len() >= MAX_REVOKED {
             return Ok(());
         }
+
         if matches!(actor.role, Role::Client | Role::Validator) {
             self.remove_keys_of(&actor.name)?;
         }
@@ -106,6 +114,7 @@ impl Context<'_> {
             format!("node revoke {actor}, as the data nodes recorded"),
             None,
         );
+
         let revoked = &mut self.change_topology(ChangedPart::Rest).revoked;
         revoked.retain(|known| known.actor != *actor);
         revoked.insert(

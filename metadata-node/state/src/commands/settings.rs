@@ -53,6 +53,7 @@ impl Context<'_> {
                         && other.prefix == right.prefix
                         && other.is_exact == right.is_exact
                 };
+
                 let replaced = rights.extract_if(.., is_same).count();
                 if !right.permissions.is_empty() {
                     self.check_right(bucket, &right)?;
@@ -82,6 +83,7 @@ impl Context<'_> {
         if right.user.is_some() {
             return Ok(());
         }
+
         if right
             .permissions
             .iter()
@@ -91,6 +93,7 @@ impl Context<'_> {
                 "anonymous callers can only read and list; name a user, or hand out presigned URLs";
             return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
         }
+
         if self
             .sharing(bucket)?
             .block
@@ -117,6 +120,7 @@ impl Context<'_> {
         if rights.len() > MAX_RIGHTS {
             return too_many();
         }
+
         let old = self.sharing(bucket)?;
         for user in old.rights.iter().filter_map(|right| right.user.as_ref()) {
             self.txn.remove(keys::right_of(user, bucket));
@@ -132,6 +136,7 @@ impl Context<'_> {
                 return too_many();
             }
         }
+
         self.txn
             .set(keys::document(bucket, Document::Policy), &policy)?;
         Ok(self

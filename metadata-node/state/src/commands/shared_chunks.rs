@@ -1,7 +1,8 @@
 //! Finds the bytes that a replaced version shares with its successor, so that a growing file is charged once.
 //!
-//! The successor pays for those bytes. It expires later than the version that it replaced, unless the bucket's
-//! administrator intervenes, who could also raise the quota.
+//! The successor is charged for the shared bytes, because it expires later than the version that it
+//! replaced. Only the bucket's administrator can change that order, and the administrator could
+//! also raise the quota.
 
 use wmall_kv::StoreError;
 use wmall_proto::ChunkId;
@@ -33,10 +34,12 @@ impl Context<'_> {
         let Some((bucket, name)) = place else {
             return Ok(0);
         };
+
         let old = self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?;
         let Some(old) = old.filter(|old| old.file != file.id) else {
             return Ok(0);
         };
+
         let (stored, _) = self.file(&old.file)?;
         // With versioning, any writer can delete the successor first.
         if stored.record.chunk_size != file.chunk_size
@@ -44,6 +47,7 @@ impl Context<'_> {
         {
             return Ok(0);
         }
+
         let list = |number: &u64| {
             self.txn
                 .get::<Vec<ChunkId>>(&keys::list(*number))

@@ -29,18 +29,21 @@ impl Context<'_> {
         if self.txn.get::<Ticket>(&key)?.is_some() {
             return Ok(false);
         }
+
         let count = self.derived.tickets.entry((disk, group)).or_insert(0);
         if *count >= MAX_TICKETS_PER_SLOT {
             self.set_dirty(group, disk, Some(ticket.since));
             self.distrust_source_of(group, disk);
             return Ok(false);
         }
+
         *count += 1;
         *self.derived.counters.tickets.entry(disk).or_insert(0) += 1;
         self.txn.put(key, &ticket);
         Ok(true)
     }
 
+    /// Closes the `MissedWrite` ticket of the disk in `slot`, if there is one.
     pub(crate) fn close_ticket_of_slot(
         &mut self,
         group: PgKey,
@@ -60,6 +63,7 @@ impl Context<'_> {
         })
     }
 
+    /// Closes a disk's repair ticket for a chunk if the predicate `closes` accepts the ticket.
     pub(crate) fn close_ticket(
         &mut self,
         disk: DiskId,
@@ -77,6 +81,7 @@ impl Context<'_> {
         {
             return Ok(());
         }
+
         let key = keys::ticket(disk, group.0, chunk);
         if self.txn.get::<Ticket>(&key)?.is_some_and(|t| closes(&t)) {
             self.txn.remove(key);
@@ -85,6 +90,7 @@ impl Context<'_> {
                 .tickets
                 .entry(disk)
                 .and_modify(|tickets| lower(tickets, 1));
+
             let left = self.derived.tickets.entry((disk, group)).or_insert(0);
             lower(left, 1);
             if *left == 0 {
@@ -106,6 +112,7 @@ impl Context<'_> {
         as_of: u64,
     ) -> Outcome {
         self.check_disk_incarnation(disk, Some(incarnation))?;
+
         // Reports from a quarantined disk are not trusted.
         if self
             .derived
@@ -117,6 +124,7 @@ impl Context<'_> {
             let reason = format!("{disk} is in quarantine");
             return Err(RpcError::new(ErrorCode::Denied, reason).into());
         }
+
         for FetchedPiece {
             pool,
             chunk,
@@ -134,6 +142,7 @@ impl Context<'_> {
                 self.close_ticket(disk, group, chunk, |t| t.since <= as_of)?;
             }
         }
+
         for &group in clean {
             // If more pieces went missing after the listing, the slot stays dirty.
             if self
@@ -152,6 +161,7 @@ impl Context<'_> {
     /// Opens repair tickets for pieces that a disk reports as missing or corrupt.
     pub(crate) fn report_bad(&mut self, disk: DiskId, chunks: &[(PoolId, ChunkId)]) -> Outcome {
         self.check_disk_incarnation(disk, None)?;
+
         let mut opened = 0;
         for (pool, chunk) in chunks {
             let committed: Option<ChunkRecord> = self.txn.get(&keys::chunk(*pool, chunk))?;
@@ -168,6 +178,7 @@ impl Context<'_> {
                 opened += u64::from(self.open_ticket(group, disk, chunk, ticket)?);
             }
         }
+
         if opened > 0 {
             self.emit_bad(disk, opened);
         }

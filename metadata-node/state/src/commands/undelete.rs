@@ -1,4 +1,4 @@
-//! Restores removed objects. With versioning, that has the effect of deleting the delete markers.
+//! Restores removed objects. In a bucket with versioning, this removes the delete markers.
 
 use wmall_proto::file::{ObjectRecord, TrashRecord};
 use wmall_proto::release::MARKER_UNDO;
@@ -13,7 +13,8 @@ use crate::keys;
 const MAX_SCANNED: usize = 1000;
 
 impl Context<'_> {
-    /// Makes a removed version the current object. An older version of the history is copied.
+    /// Makes a removed version the current object. An older version that is still in the history is
+    /// copied.
     pub(super) fn restore_name(
         &mut self,
         bucket: &BucketName,
@@ -80,7 +81,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Makes a version current if only delete markers follow it. Returns whether that was so.
+    /// Makes a version current if all newer history entries are delete markers. Returns whether the
+    /// version became current.
     fn uncover(
         &mut self,
         bucket: &BucketName,
@@ -106,6 +108,7 @@ impl Context<'_> {
         Ok(true)
     }
 
+    /// Returns the number of the version to restore when the caller names none.
     fn newest_version(
         &self,
         bucket: &BucketName,
@@ -123,8 +126,9 @@ impl Context<'_> {
                 .and_then(|key| number_of(&key)));
         };
 
-        // While versioning is suspended, a removal takes the version `null` out of the history.
-        // A version that was deleted by its id comes back only on request.
+        // While versioning is suspended, a removal takes the version `null` out of the history, so
+        // look for it here. A version that was deleted by its id is restored only if the caller
+        // names it.
         let before_kept = keys::trash(bucket, name, kept.number - 1);
         let mut newest = None;
         for key in self

@@ -74,6 +74,8 @@ impl Context<'_> {
         }
     }
 
+    /// Stores a bucket's list of settings under `key`, or removes the key if the list is empty.
+    /// Fails if more than `MAX_BUCKETS` buckets then have a key under `prefix`.
     fn store_for_bucket<T: bincode::Encode>(
         &mut self,
         prefix: &[u8],
@@ -85,6 +87,7 @@ impl Context<'_> {
         } else {
             self.txn.put(key, &items)
         }
+
         check_limit(
             "buckets with such a setting",
             self.txn.first_under(prefix, MAX_BUCKETS + 1)?.len(),
@@ -93,7 +96,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Makes a bucket's rules `rules` and `added`.
+    /// Validates `added`, and replaces a bucket's lifecycle rules with `rules` followed by `added`.
     pub(crate) fn add_rules(
         &mut self,
         name: &BucketName,
@@ -102,6 +105,7 @@ impl Context<'_> {
     ) -> Outcome {
         let bucket = self.bucket(name)?;
         check_limit("rules per bucket", rules.len() + added.len(), MAX_RULES)?;
+
         for rule in &added {
             check_label("the id of a rule", &rule.id)?;
             rule.objects.check()?;
@@ -128,11 +132,13 @@ impl Context<'_> {
                 .into());
             }
         }
+
         rules.extend(added);
         self.store_for_bucket(keys::LIFECYCLES, keys::lifecycle(name), rules)
     }
 
-    /// Removes those of the objects that the bucket's rules expire now. The leader may have seen other rules or objects.
+    /// Removes the items that have expired under the bucket's rules. Each item is checked again,
+    /// because the rules or objects may have changed since the leader selected it.
     pub(crate) fn expire_objects(
         &mut self,
         bucket: &BucketName,
@@ -204,6 +210,7 @@ impl Context<'_> {
                 bypass: false,
             },
         )?;
+
         if let Some(Located::Version(expired)) = found.filter(|_| !outcome.is_marker) {
             let file = self.file(&expired.record.file)?.0.record;
             self.count_freed(
@@ -214,6 +221,7 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// Records a mirror's report, or removes the mirror's status if `report` is `None`.
     fn report_mirror(
         &mut self,
         bucket: BucketName,
@@ -258,11 +266,12 @@ impl Context<'_> {
             }
             None => {}
         }
+
         check_limit("mirrors per bucket", all.len(), MAX_MIRRORS)?;
         self.store_for_bucket(keys::MIRRORS, key, all)
     }
 
-    /// Records the start of a mirror's pass or, with its duration, its completion.
+    /// Records the start of a mirror's pass, or its completion if `completed_in_ms` is set.
     fn record_pass(
         &mut self,
         bucket: &BucketName,
@@ -296,6 +305,7 @@ impl Context<'_> {
         ] {
             self.txn.remove(key);
         }
+
         for job in self
             .active_moves()?
             .filter(|job| job.request.bucket == *bucket)

@@ -24,6 +24,7 @@ impl Context<'_> {
             without.remove((upload, pool), &before);
             waiting = Some(without);
         }
+
         let waiting = waiting.as_ref().unwrap_or(&self.derived.waiting);
         Ok(waiting.admit(owner, (upload, pool), bytes)?)
     }

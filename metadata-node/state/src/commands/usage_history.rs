@@ -9,7 +9,8 @@ use crate::txn::Txn;
 use crate::{State, keys};
 
 const RECENT_RECORDS: usize = 48;
-/// More than 13 months. Records are pruned by number, so that a wrong clock cannot erase them.
+/// Number of daily records to keep: more than 13 months. Records are pruned by count rather than
+/// age, so that a wrong clock cannot erase them.
 const DAILY_RECORDS: usize = 400;
 const DAY_MS: u64 = 86_400_000;
 

@@ -60,7 +60,7 @@ impl Context<'_> {
         Ok(number)
     }
 
-    /// Adds an entry to a name's history, or removes it.
+    /// Adds an entry to a name's history if `is_listed` is true, and removes it otherwise.
     pub(crate) fn list_entry(
         &mut self,
         bucket: &BucketName,
@@ -82,6 +82,7 @@ impl Context<'_> {
             lower(count, 1);
             self.txn.remove(key);
         }
+
         if is_listed && entry.id == VersionId::Null {
             self.txn.put(keys::null_entry(bucket, name), &entry.number);
         }
@@ -89,8 +90,10 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// The position of the version `null` stays when that is deleted or becomes current again, so that a listing can continue.
-    /// This removes the position once the name is gone.
+    /// Removes the stored history position of the version `null` once the name no longer exists.
+    ///
+    /// Until then the position is kept, even if that version is deleted or becomes current again,
+    /// so that a listing can continue from it.
     pub(crate) fn forget_null_entry(
         &mut self,
         bucket: &BucketName,
@@ -143,7 +146,8 @@ impl Context<'_> {
         Ok(version.check_unlocked(&self.bucket(bucket)?, name, self.now_ms, false)?)
     }
 
-    /// Returns the number and the id of a name's next version. The previous one must already be noncurrent.
+    /// Returns the number and the id of a name's next version. The previous version must already be
+    /// noncurrent.
     fn begin_version(
         &mut self,
         bucket: &BucketName,
@@ -158,6 +162,7 @@ impl Context<'_> {
             // A copy may come from a cluster whose clock is ahead.
             number = self.txn.number_on_top(bucket, name, number)?;
         }
+
         Ok((
             number,
             if self.txn.versioning(bucket)?.is_enabled() {
@@ -211,6 +216,7 @@ impl Context<'_> {
         self.txn.set(keys::labels(key), &labels)
     }
 
+    /// Adds a delete marker to a name's history. Does nothing if versioning is off.
     pub(crate) fn add_marker(
         &mut self,
         bucket: &BucketName,
@@ -219,6 +225,7 @@ impl Context<'_> {
         if self.txn.versioning(bucket)? == Versioning::Off {
             return Ok(VersionOutcome::default());
         }
+
         let (number, id) = self.begin_version(bucket, name)?;
         self.list_entry(
             bucket,
@@ -237,7 +244,8 @@ impl Context<'_> {
         })
     }
 
-    /// Removes an entry from its history. A version then has the bucket's undelete period.
+    /// Removes an entry from a name's history. A removed version can be restored during the
+    /// bucket's undelete period.
     pub(crate) fn release_entry(
         &mut self,
         bucket: &BucketName,
@@ -278,6 +286,7 @@ impl Context<'_> {
             )
             .into());
         }
+
         if retention
             .is_some_and(|retention| !(self.now_ms + 1..=KEPT_MS).contains(&retention.until_ms))
         {
@@ -306,6 +315,7 @@ impl Context<'_> {
         };
         self.txn.set(keys::labels(&version.key), &version.labels)?;
         self.txn.set(keys::layout(&version.key), &parts)?;
+
         let expiry = self.txn.expiry(&self.bucket(bucket)?, name, &version)?;
         Ok(VersionOutcome {
             id: self.txn.shown_id(bucket, version.labels.id)?,
@@ -351,6 +361,7 @@ impl Context<'_> {
                 let mut version = found?;
                 self.check_lockable(bucket, retention)?;
                 let old = std::mem::replace(&mut version.labels.lock.retention, retention);
+
                 let extends = |old: Retention| {
                     retention
                         .is_some_and(|new| new.mode == old.mode && new.until_ms >= old.until_ms)
@@ -363,6 +374,7 @@ impl Context<'_> {
                 version
             }
         };
+
         self.txn.set(keys::labels(&version.key), &version.labels)?;
         Ok(VersionOutcome {
             id: self.txn.shown_id(bucket, version.labels.id)?,
@@ -401,6 +413,7 @@ impl Context<'_> {
         let history = self.txn.bucket_history(bucket)?;
         let found = self.txn.locate(wanted)?;
         let is_marker = matches!(found, Some(Located::Marker(_)));
+
         match (found, wanted.version) {
             (Some(Located::Version(_)), None) => {
                 return self.remove_name(bucket, name, condition, false);
@@ -427,6 +440,7 @@ impl Context<'_> {
                 }
             }
         }
+
         self.promote_newest(bucket, name)?;
         self.forget_null_entry(bucket, name)?;
         Ok(VersionOutcome {

@@ -36,6 +36,7 @@ impl State {
         if groups.is_empty() {
             return Ok(None);
         }
+
         let seed = random
             .first_chunk()
             .map_or(0, |bytes| u64::from_le_bytes(*bytes));
@@ -51,6 +52,9 @@ impl State {
         Ok(None)
     }
 
+    /// Returns the piece that `disk` should have of the first chunk at or after a position in a
+    /// placement group. `from` holds the random bytes that select the position; `None` means the
+    /// start of the group.
     fn first_from(
         &self,
         derived: &Derived,
@@ -62,6 +66,7 @@ impl State {
             return Ok(None);
         };
         let (low, high) = pg.range(table.pool.pg_bits);
+
         // The leading bits of the ID select the placement group. The remaining bits are random.
         let start = from.map_or(low, |random| {
             let mut id = random;
@@ -73,12 +78,14 @@ impl State {
             id[..4].copy_from_slice(&head.to_be_bytes());
             ChunkId(id)
         });
+
         let after = crate::keys::below(&keys::chunk(pool, &start));
         let prefix = keys::chunks(pool);
         let page = self.store.scan(&prefix, Some(&after), 1)?;
         let Some((key, _)) = page.first() else {
             return Ok(None);
         };
+
         let id = key
             .get(prefix.len()..)
             .and_then(|id| <[u8; 32]>::try_from(id).ok())
@@ -104,6 +111,7 @@ impl State {
         let Some(slot) = row.clean_slot_of(disk) else {
             return Ok(None);
         };
+
         let Some(bytes) = self.store.get(&keys::chunk(pool, &chunk))? else {
             return Ok(None);
         };
@@ -113,6 +121,7 @@ impl State {
         {
             return Ok(None);
         }
+
         let scheme = derived.topology.pools[&pool].pool.scheme;
         let digest = match scheme.is_striped() {
             false => Some(chunk.0),

@@ -17,7 +17,9 @@ use crate::{State, keys};
 /// A page of records ends after this many bytes.
 const PAGE_BYTES: usize = 512 << 10;
 
-/// Replaces a version number that is not a time. Its last digits still tell apart the versions of one millisecond.
+/// Returns `number`, or an origin derived from `written_ms` if `number` is too high to be a
+/// timestamp. The last three digits are kept, to distinguish versions written in the same
+/// millisecond.
 fn plausible(number: u64, written_ms: u64) -> u64 {
     if number > highest_origin(written_ms) {
         written_ms * 1000 + number % 1000
@@ -107,8 +109,8 @@ impl State {
         }))
     }
 
-    /// Returns those of the next files that several pools store, and where to continue.
-    /// Internal and unstable.
+    /// Scans a page of files, and returns the files that are stored in several pools and the next
+    /// cursor. Internal and unstable.
     #[doc(hidden)]
     pub fn files_in_several_pools(
         &self,

@@ -25,6 +25,7 @@ impl State {
             );
         }
         self.bucket(bucket)?;
+
         let limit = limit.clamp(1, MAX_LISTING) as usize;
         let base = keys::objects(bucket);
         let start = [&base, prefix.as_bytes()].concat();
@@ -33,6 +34,7 @@ impl State {
             Some(common) => [&base, common.as_bytes(), &[0xff]].concat(),
             None => keys::object(bucket, name),
         };
+
         let mut entries = Vec::new();
         let mut cursor = after.map(key_after);
         let mut step = FIRST_STEP;
@@ -45,6 +47,7 @@ impl State {
             if pairs.is_empty() {
                 break;
             }
+
             step *= 2;
             for pair in &pairs {
                 entries.push(ListEntry::of(object_entry(&base, pair)?, prefix, delimiter));
@@ -55,6 +58,7 @@ impl State {
             }
             cursor = entries.last().map(|entry| key_after(entry.name()));
         }
+
         let more = entries.len() > limit;
         entries.truncate(limit);
         Ok(QueryReply::Delimited { entries, more })

@@ -1,4 +1,5 @@
-//! Finds the objects that have a chunk in danger, or worse. The scan visits every object, and holds no lock.
+//! Finds the objects that have a chunk graded `Danger` or worse. The scan visits every object, and
+//! holds no lock.
 
 use std::collections::BTreeMap;
 

@@ -43,6 +43,7 @@ impl State {
                 RpcError::internal("the reply to an object lookup has the wrong type").into(),
             );
         };
+
         let attributes = self.attributes(bucket, name)?;
         Ok(QueryReply::Described(Box::new(ResolvedObject {
             record,
@@ -67,6 +68,7 @@ impl State {
                 return Err(RpcError::internal("the reply to a listing has the wrong type").into());
             }
         };
+
         let tag = |entry: ListEntry| {
             let attributes = match &entry {
                 ListEntry::Object(object) => self.attributes(bucket, &object.name)?,
@@ -74,6 +76,7 @@ impl State {
             };
             Ok((entry, attributes.map(|attributes| attributes.etag)))
         };
+
         Ok(QueryReply::Tagged(
             entries
                 .into_iter()
@@ -89,6 +92,7 @@ impl State {
         Ok(self.counts_as_public(bucket)?)
     }
 
+    /// Returns whether a bucket is marked public and no public access block overrides the mark.
     pub(super) fn counts_as_public(&self, bucket: &BucketName) -> Result<bool, StoreError> {
         Ok(self.store.get(&keys::public(bucket))?.is_some()
             && !self
@@ -112,6 +116,7 @@ impl State {
         if self.is_access_held()? {
             return Ok(Vec::new());
         }
+
         let Sharing { mut rights, block } = self.sharing(bucket)?;
         rights.retain(|right| {
             right
@@ -121,6 +126,7 @@ impl State {
                     Some(holder) == user
                 })
         });
+
         if self.counts_as_public(bucket)? {
             rights.push(Right {
                 user: None,
@@ -165,6 +171,7 @@ impl State {
             name,
             id,
         )?;
+
         let part: Part = txn
             .get(&keys::multipart_part(id, number))?
             .ok_or_else(|| RpcError::not_found(format!("part {number}")))?;
@@ -225,6 +232,7 @@ impl State {
             .map(decode)
             .transpose()?;
         let upload = StoredMultipart::if_open(found, &self.bucket(bucket)?, name, id)?;
+
         let (pairs, more) = self.page(
             &keys::parts_of(id),
             Some(&keys::multipart_part(id, after)),

@@ -50,6 +50,7 @@ impl State {
         silent: &UnavailableDisks,
     ) -> Result<(GradeCounts, Margins), StoreError> {
         let (topology, parts) = self.parts(|_, _| true)?;
+
         let mut margins = Margins::new();
         let places = Places::new(&topology, silent);
         let groups = parts.iter().filter_map(|part| {
@@ -61,10 +62,13 @@ impl State {
             });
             Some(facts)
         });
+
         let grades = tally(groups);
         Ok((grades, margins))
     }
 
+    /// Grades the chunks that `of` selects, both now and after a loss: the loss of the selected
+    /// disk or node, or otherwise the worst loss of a single node.
     pub fn grades_of(
         &self,
         of: &GradesOf,
@@ -74,6 +78,7 @@ impl State {
         let involves =
             |row: &PgRow, disks: &BTreeSet<DiskId>| row.holders().any(|(_, d)| disks.contains(&d));
         let missing = |what: String| Err(RpcError::not_found(what).into());
+
         match of {
             GradesOf::Disk(disk) if !topology.disks.contains_key(disk) => missing(disk.to_string()),
             GradesOf::Node(node) if !topology.nodes.contains_key(node) => {
@@ -142,6 +147,7 @@ impl State {
     ) -> Result<(Arc<Topology>, Vec<GroupTickets>), StoreError> {
         let derived = self.read();
         let mut ticketed = self.ticketed(&derived)?;
+
         let mut parts = Vec::new();
         for (&pool, table) in &derived.topology.pools {
             for (number, row) in table.rows.iter().enumerate() {
@@ -181,6 +187,7 @@ impl State {
                 groups.entry(key).or_default().insert(*chunk);
             }
         }
+
         let mut ticketed = self.ticketed(&derived)?;
         let part = |(key, chunks): (PgKey, BTreeSet<ChunkId>)| {
             let tickets = ticketed.remove(&key).unwrap_or_default().into_iter();
@@ -194,6 +201,7 @@ impl State {
                 ticketed,
             }
         };
+
         Ok((
             derived.topology.clone(),
             groups.into_iter().map(part).collect(),
@@ -211,6 +219,7 @@ impl State {
             let Some((group, row)) = topology.row_of(pool, &chunk) else {
                 return Ok(());
             };
+
             // A ticket of a move source matters only if that source is the one that counts for the slot.
             let slot = usize::from(ticket.slot);
             let speaks = || {
@@ -290,12 +299,14 @@ fn worst_loss(
     let now = count(topology, parts, silent);
     let row = |part: &GroupTickets| topology.row(part.key);
     let badness = |c: &GradeCounts| (c.lost + c.unavailable, c.danger, c.warning);
+
     let mut worst = view(now, now, None);
     for node in topology.nodes.keys() {
         let disks = disks_of(topology, node);
         if disks.iter().all(|d| silent.contains(d)) {
             continue;
         }
+
         let is_on_it = |p: &&GroupTickets| {
             row(p).is_some_and(|r| r.holders().any(|(_, d)| disks.contains(&d)))
         };
@@ -303,6 +314,7 @@ fn worst_loss(
         if on_it.is_empty() {
             continue;
         }
+
         let before = count(topology, on_it.iter().copied(), silent);
         let mut without = count(topology, on_it, &with(silent, &disks));
         Grade::ALL

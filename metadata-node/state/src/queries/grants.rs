@@ -91,6 +91,7 @@ impl State {
         let has = |bucket: &BucketName| {
             Ok(self.refers(bucket, "o", &file.id)? || self.refers(bucket, "P", &file.id)?)
         };
+
         for scope in scopes {
             let is_current = match (&scope.bucket, file.record.pin, file.record.references) {
                 (Some(bucket), ..) => has(bucket)?,
@@ -105,7 +106,8 @@ impl State {
         Ok(false)
     }
 
-    /// Returns whether a record of the bucket, whose key starts with `kind`, refers to the file.
+    /// Returns whether the bucket has a record that refers to the file. `kind` is the first letter
+    /// of the record's key (`o` for objects, `P` for multipart parts), or empty for any record.
     fn refers(&self, bucket: &BucketName, kind: &str, file: &FileId) -> Result<bool, StoreError> {
         let prefix = [&keys::references_in(file, bucket), kind.as_bytes()].concat();
         Ok(!self.store.scan(&prefix, None, 1)?.is_empty())
@@ -119,6 +121,7 @@ impl State {
     ) -> Result<bool, StoreError> {
         let prefix = keys::references(file);
         let mut after = None::<Vec<u8>>;
+
         for _ in 0..MAX_BUCKETS {
             let next = self.store.scan(&prefix, after.as_deref(), 1)?.pop();
             let Some(bucket) = next.and_then(|(key, _)| keys::bucket_in(&key[prefix.len() - 1..]))
@@ -128,6 +131,7 @@ impl State {
             if condition(&bucket)? {
                 return Ok(true);
             }
+            // Seek past this bucket's references, whose keys have a zero byte after the name.
             after = Some([&prefix, bucket.as_str().as_bytes(), &[1]].concat());
         }
         Ok(false)
@@ -139,6 +143,7 @@ impl State {
         let wanted = GRANT_CHUNKS as usize;
         let mut chunks = self.file_page(file, first)?.chunks;
         chunks.truncate(wanted);
+
         let Some(skipped) = (first + chunks.len() as u64).checked_sub(record.chunk_count()) else {
             return Ok(chunks);
         };
@@ -168,6 +173,7 @@ impl State {
             .as_deref()
             .map(decode::<u64>)
             .transpose()?;
+
         for pool in self.topology().pools.keys() {
             for chunk in chunks {
                 let record = self

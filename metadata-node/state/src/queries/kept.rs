@@ -1,7 +1,8 @@
-//! Finds the chunks that no current object has, and why each is still kept.
+//! Finds the chunks that belong to no current object, and the reason why each is still kept.
 //!
-//! The scan visits only old versions, removed objects and uploads. A file or a chunk counts once the scan has seen all
-//! its references, so whatever a current object shares stays live. The scan holds no lock, and may miss a concurrent change.
+//! The scan visits only old versions, removed objects and uploads. A file or a chunk is counted
+//! once the scan has seen all its references, so data shared with a current object is treated as
+//! live. The scan holds no lock, and may miss a concurrent change.
 
 use std::collections::BTreeMap;
 
@@ -26,11 +27,12 @@ const MAX_SHARED: usize = 500_000;
 /// Why a reference exists, and when it ends.
 type Reference = (KeptFor, u64);
 
-/// The items of which the scan has seen only some references.
+/// The files or chunks for which the scan has seen some, but not all, references.
 struct SharedItems<K>(BTreeMap<K, (u64, Reference)>);
 
 impl<K: Ord> SharedItems<K> {
-    /// Counts one of an item's `total` references. After the last, returns what keeps the item.
+    /// Counts one of an item's `total` references. After the last reference, returns why and until
+    /// when the item is kept.
     fn count(&mut self, item: K, total: u64, reference: Reference) -> Option<Reference> {
         let (seen, earlier) = self.0.remove(&item).unwrap_or((0, reference));
         let combined = (earlier.0.min(reference.0), earlier.1.max(reference.1));
@@ -105,7 +107,7 @@ impl State {
         Ok(all)
     }
 
-    /// Returns the size of the chunks that no current object has.
+    /// Returns the size of the chunks that belong to no current object, by pool and reason.
     /// Internal and unstable.
     #[doc(hidden)]
     pub fn kept_chunks(&self, upload_grace_ms: u64) -> Result<KeptChunks, StoreError> {
@@ -117,7 +119,8 @@ impl State {
             found: KeptChunks::new(),
         };
 
-        // Chunks only move towards deletion. This order therefore counts none twice.
+        // Chunks only move towards deletion, so scanning the last stage first counts no chunk
+        // twice.
         each(
             store,
             keys::CONDEMNED,

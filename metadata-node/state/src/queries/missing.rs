@@ -58,6 +58,7 @@ impl State {
         };
         let as_of = derived.index();
         let epoch = derived.counters.feed_epoch;
+
         let mut pieces = Vec::new();
         let is_dirty = |group: &&PgKey| derived.topology.dirty_at(**group, disk).is_some();
         let dirty: Vec<PgKey> = groups.iter().filter(is_dirty).copied().collect();
@@ -74,6 +75,7 @@ impl State {
                 });
             }
         }
+
         Ok(Response::Missing {
             pieces,
             next: None,
@@ -100,10 +102,12 @@ impl State {
         if after.is_some_and(|a| (a.pool, a.chunk) >= (pool, high)) {
             return Ok(None);
         }
+
         let row = table.rows.get(pg.0 as usize);
         let Some((row, slot)) = row.and_then(|row| Some((row, row.slot_of(disk)?))) else {
             return Ok(None);
         };
+
         let dirty = row.dirty_at[usize::from(slot)].is_some();
         let (prefix, key) = match dirty {
             true => (
@@ -115,6 +119,7 @@ impl State {
                 Box::new(move |chunk: &ChunkId| keys::ticket(disk, pool, chunk)) as KeyOf,
             ),
         };
+
         // Scans exclude their start key, so start just below the group's lowest key.
         let within = after.filter(|a| (a.pool, a.chunk) >= (pool, low));
         let mut from = within.map_or_else(|| below(&key(&low)), |a| key(&a.chunk));
@@ -127,6 +132,7 @@ impl State {
                 if found.as_slice() > key(&high).as_slice() {
                     return Ok(None);
                 }
+
                 let record = match dirty {
                     true => Some(decode::<ChunkRecord>(value)?),
                     false => self.chunk_record(pool, &chunk)?,
@@ -144,10 +150,12 @@ impl State {
                         digests,
                     });
                 }
+
                 if pieces.len() >= PAGE {
                     return Ok(Some(IdPage { pool, chunk }));
                 }
             }
+
             match page.last() {
                 Some((last, _)) if page.len() == PAGE => from.clone_from(last),
                 _ => return Ok(None),
@@ -170,6 +178,7 @@ fn most_urgent(
     let topology = &derived.topology;
     let exclude: BTreeSet<&PgKey> = exclude.iter().collect();
     let places = Places::new(topology, silent);
+
     let mut owed: Vec<(usize, PgKey, u64)> = groups_of(topology, disk)
         .into_iter()
         .filter(|group| !exclude.contains(group))
@@ -183,6 +192,7 @@ fn most_urgent(
         })
         .collect();
     owed.sort_unstable();
+
     let first = owed.first().map(|(losses, ..)| *losses);
     let mut groups = Vec::new();
     let mut pieces = 0;
@@ -198,6 +208,7 @@ fn most_urgent(
         pieces += more;
         bytes = bytes.saturating_add(piece_bytes(derived, group.0, more));
     }
+
     groups.sort_unstable();
     groups
 }
@@ -226,6 +237,7 @@ fn tolerable_losses(
     let Some(row) = table.rows.get(group.1.0 as usize) else {
         return usize::MAX;
     };
+
     let own = row.slot_of(disk).map(usize::from);
     // The disk's own slot is clean, but it does not count for the chunks that have tickets.
     let ticketed = own.filter(|slot| row.dirty_at[*slot].is_none());
@@ -236,6 +248,7 @@ fn tolerable_losses(
             .iter()
             .any(|source| !silent.contains(&source.disk))
     };
+
     let slots = || 0..row.slots.len();
     let needed = table.pool.scheme.needed();
     let readable = slots().filter(|slot| live(slot) || answers(slot)).count();

@@ -70,6 +70,7 @@ pub(crate) fn piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
     let Some(table) = derived.topology.pools.get(&pool) else {
         return 0;
     };
+
     let scheme = table.pool.scheme;
     let counters = derived
         .counters
@@ -79,6 +80,7 @@ pub(crate) fn piece_bytes(derived: &Derived, pool: PoolId, pieces: u64) -> u64 {
         .unwrap_or_default();
     let bytes = u128::from(scheme.stored_bytes(counters.bytes)) * u128::from(pieces);
     let all = u128::from(counters.chunks.max(1)) * scheme.width() as u128;
+
     // A non-zero number of pieces must not round down to zero bytes.
     u64::try_from(bytes / all)
         .unwrap_or(u64::MAX)
@@ -103,7 +105,7 @@ fn tokens(derived: &Derived, of_gateways: bool) -> QueryReply {
 }
 
 impl State {
-    /// Runs a query. `silent` is the set of disks to treat as unavailable.
+    /// Runs a query, treating the given disks as unavailable.
     pub fn query(
         &self,
         query: &Query,
@@ -116,6 +118,7 @@ impl State {
             Query::Grades(of) => self.grades_of(of, silent).map(QueryReply::Grades),
             _ => self.answer(query, silent),
         };
+
         if let Err(QueryError::Store(error)) = &answer {
             self.mark_corrupt(error);
         }
@@ -223,7 +226,7 @@ impl State {
                     .collect::<Result<_, _>>()?;
                 Ok(QueryReply::Audit { lines, more })
             }
-            // Clients of 0.3.0 cannot decode later kinds.
+            // Clients of release 0.3.0 cannot decode the event kinds that were added later.
             Query::Events { first, limit } => self.events(*first, *limit, |kind| {
                 !matches!(kind, EventKind::ObjectsExpired { .. })
             }),
@@ -295,8 +298,10 @@ impl State {
         Ok(decode(&bytes)?)
     }
 
+    /// Returns a file's record, and its chunk IDs from index `first` to the end of that chunk list.
     pub fn file_page(&self, id: &FileId, first: u64) -> Result<FilePage, QueryError> {
         const CHUNKS: u64 = MAX_CHUNKS_PER_COMMIT as u64;
+
         let StoredFile { record, lists } = self.stored_file(id)?;
         let list = usize::try_from(first / CHUNKS)
             .ok()
@@ -306,6 +311,7 @@ impl State {
             .transpose()?
             .flatten();
         let mut chunks: Vec<ChunkId> = stored.map(|b| decode(&b)).transpose()?.unwrap_or_default();
+
         // The stored list ends with a manifest block, which is not one of the file's chunks.
         let in_list = record
             .chunk_count()
@@ -313,6 +319,7 @@ impl State {
             .min(CHUNKS);
         chunks.truncate(in_list as usize);
         chunks.drain(..((first % CHUNKS) as usize).min(chunks.len()));
+
         Ok(FilePage {
             id: *id,
             record,
@@ -326,6 +333,7 @@ impl State {
         let stored = self.store.get(&keys::object(bucket, name))?;
         let missing = || RpcError::not_found(format!("object {bucket}/{name}"));
         let record: ObjectRecord = decode(&stored.ok_or_else(missing)?)?;
+
         let file = self.file_page(&record.file, 0)?;
         let pool =
             crate::file_pools::pool_to_read(&crate::txn::Txn::new(&*self.store), &file, &settings)?;
@@ -360,6 +368,7 @@ impl State {
                 let bucket: Bucket = decode(value)?;
                 buckets.extend(Some(bucket).filter(|b| !b.removing));
             }
+
             if !more || buckets.len() >= wanted {
                 more |= buckets.len() > wanted;
                 buckets.truncate(wanted);
@@ -410,6 +419,7 @@ impl State {
         let mut start = base.clone();
         start.extend_from_slice(prefix.as_bytes());
         let after = after.map(|name| keys::object(bucket, name));
+
         let (pairs, more) = self.page(&start, after.as_deref(), limit)?;
         let entries = pairs
             .iter()
@@ -429,6 +439,7 @@ impl State {
         let mut start = keys::trash_of(bucket);
         start.extend_from_slice(prefix.as_bytes());
         let after = after.map(|(name, version)| keys::trash(bucket, name, *version));
+
         let (pairs, more) = self.page(&start, after.as_deref(), limit)?;
         let mut entries = Vec::with_capacity(pairs.len());
         for (key, value) in pairs {
@@ -455,6 +466,7 @@ impl State {
                 views.extend(self.chunk_view(derived, pool, id, record, silent)?);
             }
         }
+
         if views.is_empty() {
             return Err(RpcError::not_found(format!("chunk {id}")).into());
         }
@@ -473,6 +485,7 @@ impl State {
         let Some((_, row)) = topology.row_of(pool, id) else {
             return Ok(None);
         };
+
         let places = Places::new(topology, silent);
         let mut facts = places.row_facts(row);
         let mut pieces = Vec::new();
@@ -490,6 +503,7 @@ impl State {
                     fact.state = PieceState::Missing;
                 }
             }
+
             let speaking = match speaks {
                 Some(disk) => vec![(disk, fact.state), (own, PieceState::Missing)],
                 None => vec![(own, fact.state)],
@@ -509,6 +523,7 @@ impl State {
                 });
             }
         }
+
         let scheme = topology.pools[&pool].pool.scheme;
         let grade = grade(scheme, places.satisfies_zone_rule(row), &facts);
         let digests = self.digests(pool, id)?;
@@ -529,6 +544,7 @@ impl State {
         let topology = &derived.topology;
         let mut groups = Vec::new();
         let places = Places::new(topology, silent);
+
         for (&pool, table) in &topology.pools {
             let scheme = table.pool.scheme;
             for (number, row) in table.rows.iter().enumerate() {
@@ -540,6 +556,7 @@ impl State {
                     arriving: row.dirty_at[slot].is_some(),
                     piece: fact.state,
                 };
+
                 groups.push(GroupFact {
                     key,
                     row_version: row.version,
@@ -569,6 +586,7 @@ impl State {
             else {
                 continue;
             };
+
             let class = (table.pool.scheme.width() - table.pool.scheme.needed()).min(2);
             for (disk, _) in row
                 .slots

@@ -28,8 +28,8 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    /// Builds the table from the cluster map. Pieces on `silent` disks are suspect rather than missing, since
-    /// those disks may return.
+    /// Builds the table from the cluster map. Pieces on unavailable disks are suspect rather than
+    /// missing, since those disks may return.
     pub(crate) fn new(topology: &Topology, silent: &BTreeSet<DiskId>) -> Self {
         let mut zones: BTreeMap<&ZoneName, usize> = BTreeMap::new();
         let mut nodes: BTreeMap<&NodeName, (usize, usize)> = BTreeMap::new();
@@ -40,6 +40,7 @@ impl Places {
                 (number, *zones.entry(&node.zone).or_insert(next)),
             );
         }
+
         let end = topology
             .disks
             .last_key_value()
@@ -56,6 +57,7 @@ impl Places {
             disks[disk.id.0 as usize] = Some(Place { at, state });
             weighty.extend(at.filter(|_| disk.weight > 0).map(|(_, zone)| zone));
         }
+
         Self {
             disks,
             zones: weighty.len(),
@@ -93,6 +95,7 @@ impl Places {
                 (Some(_), None) => PieceState::Missing,
             }
         };
+
         (0..row.slots.len())
             .map(|slot| PieceFact { state: state(slot) })
             .collect()

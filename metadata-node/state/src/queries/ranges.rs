@@ -33,11 +33,13 @@ impl State {
                 _ => None,
             }
         };
+
         // The range must lie within one placement group, in which the disk has a clean slot.
         let (Some((group, true)), Some((last, _))) = (settled(&range.low), settled(&range.high))
         else {
             return Ok(RangeVerdict::NotNow);
         };
+
         let news = derived.feed.items_after(claim.feed);
         let changes = |item: &FeedItem| match item {
             FeedItem::Committed { chunk, .. } | FeedItem::Deleted(chunk) => {
@@ -52,6 +54,7 @@ impl State {
         if group != last || changed {
             return Ok(RangeVerdict::NotNow);
         }
+
         let ticketed = derived
             .tickets
             .get(&(claim.disk, group))
@@ -60,6 +63,7 @@ impl State {
         let mut listed = Vec::new();
         let prefix = keys::chunks(range.pool);
         let mut after = crate::keys::below(&keys::chunk(range.pool, &range.low));
+
         'pages: loop {
             let page = self.store.scan(&prefix, Some(&after), PAGE)?;
             let Some((end, _)) = page.last() else { break };
@@ -81,12 +85,14 @@ impl State {
                 {
                     continue;
                 }
+
                 sum.add(&id);
                 if listed.len() as u64 <= LISTED {
                     listed.push(id);
                 }
             }
         }
+
         Ok(match sum {
             sum if sum == claim.sum => RangeVerdict::Same,
             sum if sum.count <= LISTED => RangeVerdict::Chunks(listed),

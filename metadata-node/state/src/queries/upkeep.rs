@@ -1,6 +1,7 @@
 //! Finds the objects that a job or a lifecycle rule must move or expire.
 //!
-//! A scan does not hold the state's lock. The commands that follow it check each object again.
+//! A scan does not hold the state's lock, so the commands that act on its results check each object
+//! again.
 
 use std::collections::BTreeMap;
 
@@ -28,26 +29,26 @@ use crate::{State, keys};
 
 /// A file that must move.
 pub struct DueMove {
-    /// One of its names.
+    /// The name of one object that refers to the file.
     pub name: ObjectName,
     pub to: Destination,
     pub plan: MovePlan,
 }
 
-/// The work that is due among the next objects of a bucket.
+/// The moves and expiries that are due in one page of a bucket's objects.
 #[derive(Default)]
 pub struct DuePage {
     /// The bucket's `made_at`.
     pub bucket: u64,
     pub moves: BTreeMap<FileId, DueMove>,
     pub expired: Vec<(ObjectName, Item)>,
-    /// What the rules will free later.
+    /// The disk space that the rules will free later.
     pub savings: Savings,
     /// `None` at the end of the bucket.
     pub next: Option<Cursor>,
 }
 
-/// The lifecycle rules whose work a scan returns.
+/// Selects whether a scan returns the work of move rules or of expiry rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RuleKind {
     Move,
@@ -65,6 +66,7 @@ impl RuleKind {
     }
 }
 
+/// An upload, delete marker, object or removed version that a scan has found.
 struct Version {
     name: ObjectName,
     item: Item,
@@ -72,6 +74,7 @@ struct Version {
     record: Option<ObjectRecord>,
 }
 
+/// Returns the longest name prefix that all rules have in common.
 fn shared_prefix(rules: &[LifecycleRule]) -> &str {
     let first = rules.first().map_or("", |rule| &rule.objects.prefix);
     let mut candidates = (0..=first.len()).rev().filter_map(|end| first.get(..end));
@@ -151,6 +154,7 @@ impl State {
                 );
             }
         }
+
         let mut versions = Vec::with_capacity(pairs.len());
         for pair @ (key, value) in &pairs {
             if key.starts_with(&keys::objects(name)) {
@@ -188,6 +192,7 @@ impl State {
                 }
             }
         }
+
         Ok((
             versions,
             pairs
@@ -197,8 +202,10 @@ impl State {
         ))
     }
 
-    /// Returns the move of a version's file, unless nothing would change. A file with several names also stays if the
-    /// bucket has moved it to one of the pools `later`, so that two rules do not move it back and forth.
+    /// Plans the move of a version's file, or returns `None` if nothing would change.
+    ///
+    /// Also returns `None` for a file with several names that the bucket has already moved to a
+    /// pool in `later`, so that two rules do not move the file back and forth.
     fn due_move(
         &self,
         bucket: &Bucket,
@@ -208,6 +215,7 @@ impl State {
     ) -> Result<Option<(FileId, DueMove)>, QueryError> {
         let topology = self.topology();
         let pool = check_destination(&topology, bucket, to)?;
+
         let txn = Txn::new(&*self.store);
         let Some(ObjectRecord { file: id, .. }) = version.record else {
             return Ok(None);
@@ -218,12 +226,14 @@ impl State {
         else {
             return Ok(None);
         };
+
         let mut placed = placement(&txn, &id)?;
         let before = placed.insert(bucket.made_at, pool);
         let added = Vec::from_iter(Some(pool).filter(|pool| !record.pools.contains(pool)));
         record.pools.extend(&added);
         let left = match (record.references, record.pin) {
-            // This needs no index, so it is also right in a dry run on a cluster that has none yet.
+            // A single reference needs no index of references, so this case also works in a dry run
+            // before that index is built.
             (1, wmall_proto::file::Pin::None) => record
                 .pools
                 .iter()
@@ -235,6 +245,7 @@ impl State {
             }
             _ => unneeded_pools(&txn, &id, &record, &placed)?,
         };
+
         let is_settled =
             added.is_empty() && left.is_empty() && before.unwrap_or(bucket.pool) == pool;
         let plan = MovePlan {
@@ -264,6 +275,7 @@ impl State {
     ) -> Result<DuePage, QueryError> {
         let bucket = self.bucket(&request.bucket)?;
         check_destination(&self.topology(), &bucket, &request.to)?;
+
         let (versions, next) = self.items(&bucket, &request.objects.prefix, cursor)?;
         let is_whole = request.objects == Selection::default();
         let mut page = DuePage {
@@ -271,6 +283,7 @@ impl State {
             next,
             ..DuePage::default()
         };
+
         for version in versions {
             if is_whole
                 || version.record.as_ref().is_some_and(|record| {
@@ -292,13 +305,15 @@ impl State {
         request: &MoveRequest,
         cursor: &Cursor,
     ) -> Result<QueryReply, QueryError> {
-        // Objects are dated ahead of a lagging cluster clock.
+        // While the cluster clock lags, objects have timestamps ahead of it. A request without a
+        // minimum age must still include them.
         let at_ms = if request.objects.older_than_ms == 0 {
             u64::MAX
         } else {
             self.clock().now_ms
         };
         let page = self.due_by_request(request, at_ms, cursor)?;
+
         let mut plan = MovePlan::default();
         page.moves.values().for_each(|due| plan += due.plan);
         Ok(QueryReply::MovePlan(plan, page.next))
@@ -393,12 +408,14 @@ impl State {
         rules.sort_by_key(|rule| (rule.age_ms(&bucket.rules), rule.objects.prefix.len()));
         let pool_of =
             |rule: &LifecycleRule| Some(topology.pool_named(&rule.destination()?.pool)?.id);
+
         let (versions, next) = self.items(&bucket, shared_prefix(&rules), cursor)?;
         let mut page = DuePage {
             bucket: bucket.made_at,
             next,
             ..DuePage::default()
         };
+
         let txn = Txn::new(&*self.store);
         let moves = Vec::from_iter(
             rules
@@ -407,10 +424,12 @@ impl State {
                 .cloned(),
         );
         let keeps_expired = txn.versioning(name)?.is_enabled();
+
         for version in versions {
             let Some(candidate) = txn.candidate(name, &rules, &version.name, version.item)? else {
                 continue;
             };
+
             let size = candidate
                 .size
                 .filter(|_| candidate.standing != Standing::Removed)
@@ -437,6 +456,7 @@ impl State {
                 );
                 space = after;
             }
+
             let is_locked = txn.is_locked(&bucket, &version.name, version.item, now_ms)?;
             let deciding = deciding_rule(
                 if is_locked { &moves } else { &rules },
@@ -451,6 +471,7 @@ impl State {
                 page.expired.push((version.name, version.item));
                 continue;
             };
+
             let later = Vec::from_iter(
                 rules
                     .iter()

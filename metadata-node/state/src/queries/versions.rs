@@ -23,7 +23,7 @@ use crate::{State, keys};
 /// A position in a listing: a name, and the number of its last listed version.
 struct After {
     name: Vec<u8>,
-    /// `u64::MAX` for the current object, and 0 for the end of the name.
+    /// `u64::MAX` for the current object, and 0 for the position after all versions of the name.
     number: u64,
 }
 
@@ -42,6 +42,7 @@ impl Scanned {
     }
 }
 
+/// Returns the pool to which the bucket has moved a file, unless that is the bucket's own pool.
 fn moved_to(
     txn: &Txn<'_>,
     topology: &Topology,
@@ -51,6 +52,7 @@ fn moved_to(
     if topology.pools.len() < 2 {
         return Ok(None);
     }
+
     let pool = placement(txn, file)?
         .remove(&bucket.made_at)
         .filter(|pool| *pool != bucket.pool);
@@ -66,7 +68,7 @@ fn common<'a>(listing: &VersionListing, name: &'a ObjectName) -> Option<&'a str>
 
 /// Returns the position after a version, or after its common prefix.
 fn position(listing: &VersionListing, name: &ObjectName, number: u64) -> After {
-    // UTF-8 never contains 0xff.
+    // UTF-8 never contains 0xff, so this position sorts after every name with the prefix.
     let name = common(listing, name).map_or(name.as_str().into(), |prefix| {
         [prefix.as_bytes(), &[0xff]].concat()
     });
@@ -90,6 +92,7 @@ impl State {
             Located::Marker(entry) => return Ok(FoundVersion::Marker(entry.id)),
             Located::Version(version) => version,
         };
+
         let expiry = txn.expiry(&bucket, &wanted.name, &version)?;
         let StoredVersion {
             key,
@@ -112,6 +115,7 @@ impl State {
             expiry,
             moved_to: moved_to(&txn, &derived.topology, &bucket, &record.file)?,
         };
+
         let file = self.file_page(&record.file, 0)?;
         let pool = pool_to_read(&txn, &file, &bucket)?;
         let attributes = txn.get(&keys::attributes(&key))?;
@@ -144,6 +148,7 @@ impl State {
             let object = object_entry(&base, &pair)?;
             found.push((object.name, Scanned::Current(object.record)));
         }
+
         if listing.with_history {
             let base = keys::histories(&listing.bucket);
             let cursor = after.map(|after| {
@@ -158,6 +163,7 @@ impl State {
                     .ok_or_else(|| StoreError("the key of a version is corrupt".into()))?;
                 found.push((name, Scanned::Earlier(decode(&value)?)));
             }
+
             found.sort_by_cached_key(|(name, version)| (name.clone(), Reverse(version.number())));
             found.truncate(count);
         }
@@ -173,6 +179,7 @@ impl State {
         let bucket = self.bucket(&listing.bucket)?;
         let txn = Txn::new(&*self.store);
         let limit = listing.limit.clamp(1, MAX_LISTING) as usize;
+
         let mut entries = Vec::new();
         let mut after = None;
         if let Some(name) = &listing.after {
@@ -198,6 +205,7 @@ impl State {
                     .transpose()?,
             );
         }
+
         let mut step = if listing.delimiter.is_empty() {
             limit + 1
         } else {
@@ -209,6 +217,7 @@ impl State {
             if found.is_empty() {
                 break;
             }
+
             step *= 2;
             for (name, version) in found {
                 after = Some(position(listing, &name, version.number()));
@@ -225,13 +234,15 @@ impl State {
                 entries.push(entry(&txn, topology, &bucket, name, version)?);
             }
         }
+
         let more = entries.len() > limit;
         entries.truncate(limit);
         Ok(QueryReply::Versions(entries, more))
     }
 }
 
-/// Returns the current object if it follows the listing's position. A caller who deletes each page makes an older version
+/// Returns a name's current object if it is older than the last listed version, and so has yet to
+/// be listed. That happens when a caller deletes each listed page, which makes an older version
 /// current.
 fn promoted(
     txn: &Txn<'_>,
@@ -243,6 +254,7 @@ fn promoted(
     if listing.after_version.is_none() || !is_listed {
         return Ok(None);
     }
+
     let key = keys::object(&listing.bucket, name);
     let position = match txn.labels(&key)?.id {
         VersionId::Number(current) => Some(current),
@@ -274,6 +286,7 @@ fn entry(
             })
         }
     };
+
     Ok(match located {
         Located::Marker(marker) => {
             let latest = txn.locate(&VersionRef::latest(&bucket.name, &name))?;

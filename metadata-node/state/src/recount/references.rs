@@ -1,6 +1,7 @@
 //! Recounts the references to files, chunk lists and chunks.
 //!
-//! In key order, a chunk list follows its file, so only the file's pools are kept: two bytes for each list.
+//! In key order, a file comes before its chunk lists. Only the file's pools have to be remembered
+//! until then, which takes two bytes per list.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +13,18 @@ const PAGE: u64 = 64;
 
 #[derive(Default)]
 pub(super) struct References {
-    /// Objects, noncurrent versions and multipart parts, against each file's count.
+    /// Compares each file's reference count with the objects, noncurrent versions and multipart
+    /// parts that refer to it.
     pub(super) names: Tally<FileId>,
-    /// The index of references, against each file's count.
+    /// Compares each file's reference count with its entries in the index of references.
     pub(super) indexed: Tally<FileId>,
     pub(super) chunks: Tally<(PoolId, ChunkId)>,
-    /// The lists' numbers and lengths, against what their owners state.
+    /// Compares the numbers and lengths of the stored lists with what their owners state.
     lists: Tally<(u64, u64)>,
-    /// The distinct sets of pools, and for each list whose owner was seen, its set's position plus one.
+    /// The distinct sets of pools that own lists.
     pool_sets: Vec<Vec<PoolId>>,
+    /// For each list, the index of its owner's set in `pool_sets` plus one, or 0 if the owner has
+    /// not been seen. Stored in pages of consecutive list numbers.
     pools_of_lists: BTreeMap<u64, Box<[u16; PAGE as usize]>>,
     /// Lists that came before their owners.
     unowned: BTreeMap<u64, Vec<ChunkId>>,
@@ -30,15 +34,18 @@ impl References {
     /// Records that a file, a staged part or a pending release owns a list.
     pub(super) fn add_owner(&mut self, list: u64, length: u64, pools: &[PoolId]) {
         self.lists.expect((list, length), 1);
+
         let known = self.pool_sets.iter().position(|set| set == pools);
         let set = known.unwrap_or(self.pool_sets.len());
         self.pool_sets
             .extend(known.is_none().then(|| pools.to_vec()));
+
         let page = self
             .pools_of_lists
             .entry(list / PAGE)
             .or_insert_with(|| Box::new([0; PAGE as usize]));
         page[(list % PAGE) as usize] = (set + 1) as u16;
+
         if let Some(ids) = self.unowned.remove(&list) {
             self.count_chunks(set, &ids);
         }

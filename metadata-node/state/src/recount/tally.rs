@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use bincode::Encode;
 
-/// Number of keys up to which a difference names its key.
+/// Maximum number of keys that are counted individually. Beyond this, a mismatch is detected, but
+/// its key is unknown.
 const MAX_NAMED: usize = 100_000;
 
 pub(super) struct Tally<K> {
-    /// The stored and the recounted number of each key, until there are too many keys.
+    /// The expected and the actual count for each key. `None` once there are too many keys.
     named: Option<BTreeMap<K, [u64; 2]>>,
     /// The sum of each key's hash times its difference. It is zero if all counts agree.
     fingerprint: u128,
@@ -39,6 +40,7 @@ impl<K: Ord + Encode> Tally<K> {
         self.fingerprint = self
             .fingerprint
             .wrapping_add(weight.wrapping_mul(difference));
+
         self.named.take_if(|named| named.len() >= MAX_NAMED);
         if let Some(named) = &mut self.named {
             let sums = named.entry(key).or_default();
@@ -46,13 +48,15 @@ impl<K: Ord + Encode> Tally<K> {
         }
     }
 
-    /// Describes the differences. `what` is followed by a key's `name`.
+    /// Describes each mismatch. A message starts with `what`, followed by the key as formatted by
+    /// `name`.
     pub(super) fn differences(&self, what: &str, name: impl Fn(&K) -> String) -> Vec<String> {
         let Some(named) = &self.named else {
             return Vec::from_iter(
                 (self.fingerprint != 0).then(|| format!("{what}s: at least one count is wrong")),
             );
         };
+
         let differing = named
             .iter()
             .filter(|(_, [expected, counted])| expected != counted);
@@ -78,6 +82,7 @@ mod tests {
             (0..keys).for_each(|key| tally.expect(key, 1));
             (0..keys).for_each(|key| tally.count(key));
             assert!(tally.differences("key", usize::to_string).is_empty());
+
             tally.expect(3, 1);
             tally.count(4);
             assert_eq!(

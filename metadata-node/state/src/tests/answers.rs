@@ -36,6 +36,7 @@ fn reloaded(m: &Machine, max_bytes: usize) -> Machine {
         state.read().answers.requests(),
         m.state.read().answers.requests()
     );
+
     state
         .write()
         .answers
@@ -58,6 +59,7 @@ proptest! {
         let mut m = Machine::new();
         m.ahead_ms = 1_000_000;
         m.state.write().answers.set_bounds(MAX_BYTES, MIN_CACHE_AGE_MS);
+
         let mut all: Vec<RequestId> = Vec::new();
         let mut done: BTreeMap<RequestId, bool> = BTreeMap::new();
         for (what, which, ms) in steps {
@@ -79,6 +81,7 @@ proptest! {
                     continue;
                 }
             };
+
             let acts = m.state.counters().1.acts;
             let answers = m.apply(requests.iter().copied().map(act).collect());
             let mut effects = 0;
@@ -92,6 +95,7 @@ proptest! {
                     other => panic!("{other:?}"),
                 }
             }
+
             prop_assert_eq!(m.state.counters().1.acts, acts + effects);
             prop_assert!(m.state.read().answers.requests().len() <= 13, "bound and reserve");
         }
@@ -108,10 +112,12 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
             .filter(|key| key.starts_with(keys::ANSWERS))
             .count()
     };
+
     let first = RequestId::new(now_ms(&m), [1; 10]);
     let second = RequestId::new(now_ms(&m) + 50, [2; 10]);
     m.apply(vec![act(first), act(second)]);
     let acts = m.state.counters().1.acts;
+
     m.ahead_ms += ANSWERS_KEPT_MS - 10;
     assert_eq!(
         m.apply(vec![act(first)]),
@@ -119,6 +125,7 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
         "the last moment of its answer"
     );
     assert_eq!(m.state.counters().1.acts, acts);
+
     m.ahead_ms += 20;
     let late = m.apply(vec![act(first)]).remove(0).unwrap_err();
     assert!(
@@ -131,6 +138,7 @@ fn answers_are_kept_by_the_clock_and_their_pages_go_with_them() {
         "the other one of its entry"
     );
     assert_eq!((m.state.counters().1.acts, pages(&m)), (acts, 1));
+
     m.ahead_ms += 100;
     m.run(Command::Tick).unwrap();
     assert_eq!(pages(&m), 0);
@@ -152,11 +160,13 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
             command,
         }
     };
+
     let mut told = Vec::new();
     for n in 0..30 {
         let request = RequestId::new(now_ms(&m) + REQUEST_SKEW_MS, [n; 10]);
         told.push(code(m.apply(vec![note(request)]).remove(0)));
     }
+
     let taken = told.iter().take_while(|told| **told == Ok(())).count();
     assert!((5..20).contains(&taken), "{told:?}");
     assert!(
@@ -165,12 +175,14 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
             .all(|told| *told == Err(ErrorCode::Busy)),
         "{told:?}"
     );
+
     let other = RequestId::new(now_ms(&m), [99; 10]);
     assert_eq!(
         code(m.apply(vec![note(other)]).remove(0)),
         Err(ErrorCode::Busy),
         "and not too old"
     );
+
     let operator = RequestId::new(now_ms(&m), [98; 10]);
     assert_eq!(
         m.apply(vec![act(operator)]),
@@ -178,12 +190,14 @@ fn full_response_cache_does_not_expire_requests_of_other_callers() {
         "operators have a reserve"
     );
     m.assert_same_after_reload();
+
     m.ahead_ms += MIN_CACHE_AGE_MS - 1000;
     assert_eq!(
         code(m.apply(vec![note(other)]).remove(0)),
         Err(ErrorCode::Busy),
         "they are of late still"
     );
+
     // Once the future-dated requests are old enough to evict, the cache has space again.
     m.ahead_ms += REQUEST_SKEW_MS + 2000;
     let late = RequestId::new(now_ms(&m), [97; 10]);
@@ -195,11 +209,13 @@ fn a_request_of_the_future_has_to_wait() {
     let mut m = Machine::new();
     m.ahead_ms = 1_000_000;
     m.run(Command::Tick).unwrap();
+
     let request = RequestId::new(now_ms(&m) + REQUEST_SKEW_MS + 100, [1; 10]);
     assert_eq!(
         code(m.apply(vec![act(request)]).remove(0)),
         Err(ErrorCode::Busy)
     );
+
     m.ahead_ms += 200;
     assert_eq!(
         m.apply(vec![act(request)]),
@@ -208,7 +224,8 @@ fn a_request_of_the_future_has_to_wait() {
     );
 }
 
-/// Members of two releases word their errors differently, and must still evict and reject alike.
+/// Members that run different releases may word their errors differently, but must still evict and
+/// reject the same requests.
 #[test]
 fn cache_decisions_do_not_depend_on_the_wording_of_errors() {
     let decisions = |words: usize, level| {
@@ -225,6 +242,7 @@ fn cache_decisions_do_not_depend_on_the_wording_of_errors() {
         };
         (1..50).map(decide).collect::<Vec<_>>()
     };
+
     let level = wmall_proto::release::FIXED_ERROR_COST;
     assert_eq!(decisions(3, level), decisions(30, level));
     assert_ne!(

@@ -23,7 +23,8 @@ fn store(content: u64, purpose: Purpose) -> Command {
     }
 }
 
-/// Every third origin is that of a delete marker.
+/// Builds a command that copies a version with this origin, or a delete marker if the origin is a
+/// multiple of three.
 fn copy(origin: u64) -> Command {
     match origin % 3 {
         0 => change("x", None, VersionChange::CopyMarker(origin)),

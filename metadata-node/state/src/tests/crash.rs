@@ -16,6 +16,7 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
         (rng >> 33) % sides
     };
     let name = |n: u64| ObjectName::new(format!("n{n}")).unwrap();
+
     let mut entries = Vec::new();
     for n in 0..160u64 {
         let command = match roll(13) {
@@ -76,6 +77,7 @@ fn history() -> Vec<(LogId, bytes::Bytes)> {
                 used: None,
             }),
         };
+
         let by = (n % 3 == 0).then(|| Actor {
             role: Role::Admin,
             name: NodeName::new("ops").unwrap(),
@@ -125,14 +127,17 @@ fn replay_from_any_entry_reaches_the_same_state() {
     let whole = begun();
     apply(&whole, &entries);
     let expected = pairs(&whole);
+
     for cut in 0..=entries.len() {
         let before = begun();
         apply(&before, &entries[..cut]);
+
         // Simulate a restart: keep the database and lose the in-memory state.
         let after = State::open(Box::new(MemoryStore::default())).unwrap();
         after.load(pairs(&before).into_iter().map(Ok)).unwrap();
         apply(&after, &entries[cut..]);
         assert!(pairs(&after) == expected, "cut after {cut} entries");
+
         // Applying several entries in one batch gives the same result as applying them one by one.
         let together = begun();
         apply(&together, &entries[..cut]);

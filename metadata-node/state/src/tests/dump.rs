@@ -13,6 +13,7 @@ fn entry(index: u64, n: u64) -> (LogId, Entry) {
     if let Command::CommitFile { file, .. } = &mut put {
         file.object = Some((b(), format!("n{}", n % 7).parse().unwrap()));
     }
+
     let items = vec![Envelope {
         request: None,
         by: None,
@@ -32,6 +33,7 @@ fn dump_stays_consistent_while_entries_are_applied() {
         .unwrap();
     let expected = m.pairs();
     let before = m.state.applied();
+
     let index = Cell::new(m.index);
     let mut count = 0u64;
     let mut dumped = BTreeMap::new();
@@ -45,6 +47,7 @@ fn dump_stays_consistent_while_entries_are_applied() {
         dumped.insert(key.to_vec(), value.to_vec());
         Ok(())
     });
+
     assert_eq!(applied.unwrap(), before);
     assert!(
         dumped == expected,
@@ -52,6 +55,7 @@ fn dump_stays_consistent_while_entries_are_applied() {
     );
     assert_eq!(m.state.read().index(), index.get());
     assert!(m.pairs() != expected);
+
     let copy = State::open(Box::new(MemoryStore::default())).unwrap();
     copy.load(dumped.into_iter().map(Ok)).unwrap();
     assert_eq!(copy.applied(), before);
@@ -63,6 +67,7 @@ fn queries_are_answered_during_a_load() {
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let pairs = m.pairs();
     m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All).unwrap();
+
     let asked = RefCell::new(0);
     let pairs = pairs.into_iter().map(|pair| {
         // Query from inside the load. The old state is visible until the load completes.
@@ -76,6 +81,7 @@ fn queries_are_answered_during_a_load() {
         Ok(pair)
     });
     m.state.load(pairs).unwrap();
+
     assert!(asked.into_inner() > 10);
     assert!(
         m.state
@@ -94,9 +100,11 @@ fn a_load_that_breaks_off_leaves_what_was_there() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let before = m.pairs();
+
     let broken = before.clone().into_iter().take(5).map(Ok);
     let broken = broken.chain([Err(StoreError("it ends early".into()))]);
     assert!(m.state.load(broken).is_err());
+
     assert!(m.pairs() == before && m.state.failed().is_none());
     m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All).unwrap();
 }

@@ -8,6 +8,7 @@ use wmall_proto::{FileId, ObjectName};
 use super::*;
 use crate::command::{CondemnedChunk, Due};
 
+/// Builds the commit of a file with these chunks as the object `name` in bucket `b`.
 pub(super) fn named(chunks: &[u64], name: &str, condition: Condition) -> Command {
     let mut command = file(
         chunks.iter().map(|&n| chunk(n, &[0, 1, 2])).collect(),
@@ -104,6 +105,7 @@ fn a_recount_finds_what_was_miscounted() {
     m.run(named(&[2, 3], "y", Condition::None)).unwrap();
     m.run(remove("y", true)).unwrap();
     m.recount();
+
     let pairs = m.state.store.scan(b"", None, usize::MAX).unwrap();
     // Omitting any one counter or counted record must make the recount fail.
     for kind in *b"kflcobwg" {
@@ -112,6 +114,7 @@ fn a_recount_finds_what_was_miscounted() {
         for (_, (key, value)) in pairs.iter().enumerate().filter(|(i, _)| *i != at) {
             auditor.take(key, value).unwrap();
         }
+
         let troubles = auditor.finish().troubles;
         assert!(
             !troubles.is_empty(),
@@ -128,12 +131,14 @@ fn a_removed_object_can_be_had_back_within_the_grace_and_is_gone_after() {
     m.run(named(&[2, 3], "y", Condition::None)).unwrap();
     m.run(remove("x", false)).unwrap();
     assert_eq!(code(m.run(remove("x", false))), Err(ErrorCode::NotFound));
+
     m.wait(50);
     m.collect();
     m.recount();
     m.run(restore("x")).unwrap();
     m.recount();
     assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::AlreadyExists));
+
     m.run(remove("x", false)).unwrap();
     m.wait(101);
     m.collect();
@@ -168,6 +173,7 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
     m.run(named(&[2], "x", Condition::None)).unwrap();
     m.run(remove("x", false)).unwrap();
     m.recount();
+
     // The newest version is restored first, and the older one remains.
     m.run(restore("x")).unwrap();
     let now = |m: &Machine| match m.state.query(
@@ -181,10 +187,12 @@ fn what_a_name_pointed_to_before_is_kept_as_a_former_version() {
         other => panic!("{other:?}"),
     };
     assert_eq!(now(&m), file_of(&[2]));
+
     m.run(remove("x", true)).unwrap();
     m.run(restore("x")).unwrap();
     assert_eq!(now(&m), file_of(&[1]));
     m.recount();
+
     let trash = Query::Trash {
         bucket: b(),
         prefix: String::new(),
@@ -205,6 +213,7 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
     m.run(remove("x", true)).unwrap();
     let seen = m.state.condemned(m.index, 10).unwrap();
     assert_eq!(seen.len(), 2, "the chunk, and the block of the manifest");
+
     // A claim without receipts does not revive the chunk; a commit with receipts does.
     let claim = file(vec![chunk(1, &[])], Ack::All);
     assert_eq!(
@@ -212,6 +221,7 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
         Response::NeedChunks(vec![id(1)])
     );
     m.recount();
+
     m.run(named(&[1], "x", Condition::None)).unwrap();
     m.run(Command::DeleteChunks(seen.clone())).unwrap();
     assert!(m.exists(1), "the proposal came late");
@@ -220,6 +230,7 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
         "and now a claim is as good as a receipt"
     );
     m.recount();
+
     // The chunk is condemned again by a later entry, so the stale delete command does not apply.
     m.run(remove("x", true)).unwrap();
     let unpin = NameCommand::Unpin {
@@ -229,6 +240,7 @@ fn a_condemned_chunk_that_is_wanted_again_is_not_deleted() {
     m.run(Command::Name(unpin)).unwrap();
     m.run(Command::DeleteChunks(seen)).unwrap();
     assert!(m.exists(1));
+
     m.collect();
     assert!(!m.exists(1));
     m.recount();
@@ -239,6 +251,7 @@ fn a_claim_needs_pieces_that_can_be_read() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let other = || file(vec![chunk(1, &[]), chunk(2, &[0, 1, 2])], Ack::All);
+
     for disk in [1, 2] {
         m.run(Command::ReportBad {
             disk: DiskId(disk),
@@ -250,6 +263,7 @@ fn a_claim_needs_pieces_that_can_be_read() {
         matches!(m.run(other()), Ok(Response::Committed(_))),
         "one good copy is left"
     );
+
     m.run(Command::ReportBad {
         disk: DiskId(3),
         chunks: vec![(POOL, id(1))],
@@ -271,16 +285,19 @@ fn files_without_a_name_are_let_go_by_their_id() {
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     let id = file_of(&[1]);
     let unpin = |purge| Command::Name(NameCommand::Unpin { file: id, purge });
+
     m.run(unpin(false)).unwrap();
     assert_eq!(code(m.run(unpin(false))), Err(ErrorCode::NotFound));
     m.run(Command::Name(NameCommand::Repin(id))).unwrap();
     m.recount();
+
     m.run(unpin(false)).unwrap();
     // Uploading the same file pins it again and cancels the scheduled expiry.
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     m.wait(100_000_000);
     m.collect();
     assert!(m.exists(1));
+
     m.run(unpin(false)).unwrap();
     m.wait(100_000_000);
     m.collect();
@@ -302,10 +319,12 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
         code(m.run(named(&[2], "y", Condition::Match(file_of(&[1]))))),
         failed
     );
+
     m.run(named(&[2], "x", Condition::Match(file_of(&[1]))))
         .unwrap();
     assert!(!m.exists(9));
     m.recount();
+
     let change = |change| Command::ChangeBucket { name: b(), change };
     let quota = BucketChange {
         max_objects: Some(Some(2)),
@@ -318,6 +337,7 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
         over,
         "what x pointed to counts until it goes"
     );
+
     m.wait(101);
     m.collect();
     m.run(named(&[4], "y", Condition::None)).unwrap();
@@ -325,6 +345,7 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
         code(m.run(named(&[5], "z", Condition::None))),
         Err(ErrorCode::QuotaExceeded)
     );
+
     let quota = BucketChange {
         max_objects: Some(None),
         max_bytes: Some(Some(2 * u64::from(CHUNK))),
@@ -340,6 +361,7 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
         over,
         "what y points to would stay"
     );
+
     m.run(named(&[4], "y", Condition::None)).unwrap();
     m.run(remove("y", false)).unwrap();
     assert_eq!(
@@ -347,10 +369,12 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
         over,
         "and so does what was removed"
     );
+
     m.run(restore("y")).unwrap();
     m.run(remove("y", true)).unwrap();
     m.run(named(&[5], "y", Condition::None)).unwrap();
     m.recount();
+
     m.run(change(BucketChange {
         retention_ms: Some(1000),
         ..BucketChange::default()
@@ -361,11 +385,13 @@ fn conditions_retention_and_quotas_are_judged_when_applied() {
         code(m.run(named(&[6], "x", Condition::None))),
         Err(ErrorCode::Locked)
     );
+
     let shorter = BucketChange {
         retention_ms: Some(999),
         ..BucketChange::default()
     };
     assert_eq!(code(m.run(change(shorter))), Err(ErrorCode::Locked));
+
     m.wait(1000);
     m.run(remove("x", true)).unwrap();
     m.recount();
@@ -380,6 +406,7 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
     m.run(part(50)).unwrap();
     m.run(part(70)).unwrap();
     m.run(part(70)).unwrap();
+
     m.run(Command::FenceUploads { before_ms: 60 }).unwrap();
     m.run(Command::FenceUploads { before_ms: 40 }).unwrap();
     assert_eq!(
@@ -388,12 +415,14 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
         "a fence only rises"
     );
     assert!(m.feed().contains(&FeedItem::Fenced { before_ms: 60 }));
+
     assert_eq!(code(m.run(part(59))), Err(ErrorCode::UploadFenced));
     let mut late = file(vec![chunk(1, &[0, 1, 2])], Ack::All);
     if let Command::CommitFile { file, .. } = &mut late {
         file.upload = upload(59);
     }
     assert_eq!(code(m.run(late)), Err(ErrorCode::UploadFenced));
+
     let parts = m.state.fenced_parts(10).unwrap();
     assert_eq!(parts, [(upload(50), POOL, 0)]);
     m.run(Command::DropParts(vec![
@@ -417,6 +446,7 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
     );
     m.assert_same_after_reload();
     m.recount();
+
     m.release_lists();
     m.recount();
     let references = |m: &Machine| {
@@ -427,6 +457,7 @@ fn a_fenced_upload_never_commits_and_its_parts_go() {
             .references
     };
     assert_eq!(references(&m), 1, "the part that waits holds it");
+
     // A part that was sent twice is charged once, and not at all after its upload is fenced.
     m.run(Command::FenceUploads { before_ms: 71 }).unwrap();
     m.run(Command::DropParts(vec![(upload(70), POOL, 0)]))
@@ -448,6 +479,7 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
     m.run(remove("x", true)).unwrap();
     let version = m.state.topology().version;
     let position = m.index;
+
     m.state.begin_again(Membership::default()).unwrap();
     assert!(
         m.state.topology().version > version,
@@ -463,6 +495,7 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
         Err(ErrorCode::Busy),
         "in no life yet"
     );
+
     m.run(Command::BeginEpoch {
         epoch: 7,
         rows_from: 1 << 50,
@@ -475,6 +508,7 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
     .unwrap();
     let row = |m: &Machine| m.state.topology().pools[&POOL].rows[0].version;
     assert_eq!(row(&m), 1 << 50, "the first leader's word counts");
+
     let before = named(&[1], "y", Condition::None);
     let Ok(Response::NeedChunks(needed)) = m.run(before) else {
         panic!("receipts of a life before count")
@@ -482,18 +516,22 @@ fn after_a_restore_nothing_is_deleted_until_an_operator_says_so() {
     assert!(needed.contains(&id(1)));
     assert_eq!(behind(&m, 0), (7, true), "every place of before is void");
     assert_eq!(behind(&m, 7), (7, false));
+
     m.collect();
     m.run(Command::FenceUploads { before_ms: 60 }).unwrap();
     assert!(m.exists(1) && m.state.counters().1.fenced_before_ms == 0);
+
     m.run(Command::AllowDeletion { epoch: 9 }).unwrap();
     assert_eq!(
         behind(&m, 7),
         (9, true),
         "and now they look through what they were not allowed to delete"
     );
+
     m.collect();
     assert!(!m.exists(1));
     m.recount();
+
     m.run(Command::AllowDeletion { epoch: 11 }).unwrap();
     assert_eq!(behind(&m, 9), (9, false), "which is asked for once");
 }
@@ -524,6 +562,7 @@ proptest::proptest! {
             };
             m.recount();
         }
+
         let names: Vec<ObjectName> = ["a", "b", "c", "d"].iter().map(|n| n.parse().unwrap()).collect();
         for name in names {
             if let Ok(QueryReply::Object { file, .. }) =
@@ -545,6 +584,7 @@ fn what_falls_due_is_found_in_the_order_of_time() {
         m.run(named(&[n], name, Condition::None)).unwrap();
         m.run(remove(name, false)).unwrap();
     }
+
     let due = m.state.due(u64::MAX, 10).unwrap();
     assert!(due[0].0 < due[1].0);
     assert!(matches!(&due[0].1, Due::Trash(_, name, _) if name.as_str() == "x"));
@@ -552,6 +592,7 @@ fn what_falls_due_is_found_in_the_order_of_time() {
         m.state.due(due[0].0, 10).unwrap().len() == 1
             && m.state.due(due[0].0, 10).unwrap() == due[..1]
     );
+
     let gone = CondemnedChunk {
         pool: POOL,
         chunk: id(1),
@@ -599,6 +640,7 @@ fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
     m.run(named(&[1], "gone", Condition::None)).unwrap();
     m.run(remove("gone", false)).unwrap();
     m.run(named(&[2], "stays", Condition::None)).unwrap();
+
     let before = m.pairs();
     assert_eq!(code(m.run(drop(true))), Err(ErrorCode::NotEmpty));
     assert_eq!(trash(&m), Ok(1), "what was removed can still be had back");
@@ -609,8 +651,10 @@ fn bucket_removal_purges_all_noncurrent_versions_or_changes_nothing() {
             .collect()
     };
     assert_eq!(same(m.pairs()), same(before), "refused without any change");
+
     m.run(remove("stays", false)).unwrap();
     assert_eq!(code(m.run(drop(false))), Err(ErrorCode::NotEmpty));
+
     m.run(drop(true)).unwrap();
     assert_eq!((buckets(&m), trash(&m)), (0, Err(ErrorCode::NotFound)));
     assert_eq!(m.state.counters().1.trash, 0);
@@ -637,6 +681,7 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     m.run(remove("x", false)).unwrap();
     let held = m.state.counters().1.trash;
     assert!(held > 600, "{held}");
+
     m.run(Command::RemoveBucket {
         name: b(),
         purge: true,
@@ -646,6 +691,7 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
         m.state.counters().1.trash >= held - 256,
         "one entry does a step of it"
     );
+
     // The bucket is no longer visible, but its name cannot be reused yet.
     assert_eq!((buckets(&m), trash(&m)), (0, Err(ErrorCode::NotFound)));
     assert_eq!(code(m.run(restore("x"))), Err(ErrorCode::NotFound));
@@ -661,6 +707,7 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     assert_eq!(code(m.run(again.clone())), Err(ErrorCode::Busy));
     m.recount();
     m.assert_same_after_reload();
+
     let steps = (0..100).take_while(|_| {
         let due = m.state.due(m.index, 10_000).unwrap();
         let more = due.iter().any(|(_, due)| matches!(due, Due::Bucket(_)));
@@ -674,6 +721,7 @@ fn a_bucket_with_much_in_its_trash_is_gone_at_once_and_its_trash_step_by_step() 
     assert_eq!(steps.count() as u64, held.div_euclid(256));
     assert_eq!(m.state.counters().1.trash, 0);
     m.recount();
+
     m.run(again).unwrap();
     assert_eq!(trash(&m), Ok(0));
     m.recount();
@@ -698,6 +746,7 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
         name: name.parse().unwrap(),
         modified_ms: 2,
     };
+
     let name: ObjectName = "old".parse().unwrap();
     for _ in 0..2 {
         m.run(import(1, object("old"))).unwrap();
@@ -709,6 +758,7 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
             .modified_ms,
         2
     );
+
     assert_eq!(
         code(m.run(import(2, object("old")))),
         Err(ErrorCode::PreconditionFailed)
@@ -730,6 +780,7 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
     m.run(import(2, Reference::Pin(Pin::Until(2000)))).unwrap();
     m.run(import(2, Reference::Pin(Pin::Until(1500)))).unwrap();
     m.run(remove("other", true)).unwrap();
+
     for (wait, exists) in [(0, true), (1600, true), (600, false)] {
         m.wait(wait);
         m.collect();
@@ -746,6 +797,7 @@ fn imports_keep_their_times_and_cannot_undercut_retention() {
         code(m.run(import(1, object("backdated")))),
         Err(ErrorCode::Locked)
     );
+
     let purge = NameCommand::Purge {
         bucket: b(),
         versions: Vec::new(),

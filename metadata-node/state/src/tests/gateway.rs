@@ -76,9 +76,11 @@ fn attributes_follow_their_version() {
     m.run(store(&[1], "x", Purpose::Object, "one")).unwrap();
     m.run(named(&[2], "x", Condition::None)).unwrap();
     assert_eq!(m.etag("x"), None, "the ETag of the old content");
+
     m.run(remove("x", true)).unwrap();
     m.run(restore("x")).unwrap();
     assert_eq!(m.etag("x").as_deref(), Some("one"));
+
     m.run(remove("x", true)).unwrap();
     m.run(named(&[3], "x", Condition::None)).unwrap();
     assert_eq!(m.etag("x"), None);
@@ -92,6 +94,7 @@ fn retention_protects_attributes() {
         ..BucketChange::default()
     });
     m.run(store(&[1], "x", Purpose::Object, "one")).unwrap();
+
     assert_eq!(
         code(m.run(store(&[1], "x", Purpose::Object, "one"))),
         Ok(()),
@@ -101,6 +104,7 @@ fn retention_protects_attributes() {
         code(m.run(store(&[1], "x", Purpose::Object, "two"))),
         Err(ErrorCode::Locked)
     );
+
     m.run(named(&[1], "y", Condition::None)).unwrap();
     assert_eq!(
         code(m.run(store(&[1], "y", Purpose::Object, "one"))),
@@ -116,11 +120,13 @@ fn parts_count_towards_the_quota_once() {
         max_bytes: Some(Some(2 * u64::from(CHUNK))),
         ..BucketChange::default()
     });
+
     m.run(begin("x", id)).unwrap();
     for (chunk, number) in [(1, 1), (9, 2), (2, 2)] {
         m.run(store(&[chunk], "x", Purpose::Part(id, number), ""))
             .unwrap();
     }
+
     for over in [
         store(&[3], "x", Purpose::Part(id, 3), ""),
         named(&[3], "y", Condition::None),
@@ -132,9 +138,11 @@ fn parts_count_towards_the_quota_once() {
         Err(ErrorCode::NotFound),
         "another name"
     );
+
     m.run(store(&[1, 2], "x", Purpose::Completion(id), "both"))
         .unwrap();
     assert_eq!(code(m.run(abort("x", id))), Err(ErrorCode::NotFound));
+
     m.collect_everything();
     assert_eq!([1, 2, 9].map(|n| m.exists(n)), [true, true, false]);
     m.recount();
@@ -150,9 +158,11 @@ fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
         m.run(store(&[n.into()], "x", Purpose::Part(id, n), ""))
             .unwrap();
     }
+
     m.wait(2000);
     m.collect();
     assert_eq!(m.state.counters().1.files, 600);
+
     m.wait(MULTIPART_EXPIRY_MS);
     m.collect();
     assert_eq!(m.state.counters().1.files, 600 - 256);
@@ -161,6 +171,7 @@ fn an_abandoned_upload_expires_after_its_last_part_in_bounded_steps() {
         Err(ErrorCode::NotFound)
     );
     m.recount();
+
     m.collect_everything();
     assert!(!m.has_leftovers() && !m.exists(600));
 }
@@ -176,6 +187,7 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
                 .wrapping_add(1_442_695_040_888_963_407);
             (state >> 33) % limit
         };
+
         for _ in 0..150 {
             let which = below(4);
             let chunks = [below(5), below(5)];
@@ -209,6 +221,7 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
                     continue;
                 }
             };
+
             assert_ne!(
                 code(m.run(command)),
                 Err(ErrorCode::Internal),
@@ -216,6 +229,7 @@ fn any_history_keeps_the_counters_right_and_leaves_nothing_behind() {
             );
             m.recount();
         }
+
         ["x", "y"]
             .into_iter()
             .for_each(|name| drop(m.run(remove(name, true))));
@@ -241,11 +255,13 @@ fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
         };
         Command::CreateKey(key, Secret([n; 20]))
     };
+
     assert_eq!(
         code(m.run(create(1, None))),
         Err(ErrorCode::NotFound),
         "an unknown user"
     );
+
     m.run(Command::SetScopes(User {
         name: user.clone(),
         scopes: vec!["b:read".parse().unwrap()],
@@ -254,6 +270,7 @@ fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
     for (n, expires_ms) in [(1, Some(100)), (2, None), (3, None)] {
         m.run(create(n, expires_ms)).unwrap();
     }
+
     let valid = |m: &Machine, at| {
         [1, 2, 3].map(|n| m.state.key_grant(&KeyId([n; 9]), at).unwrap().is_some())
     };
@@ -262,6 +279,7 @@ fn a_key_ends_with_its_time_its_removal_or_the_revocation_of_its_user() {
         (valid(&m, 99), valid(&m, 100)),
         ([true, false, true], [false, false, true])
     );
+
     m.run(Command::Revoke {
         name: user.clone(),
         role: None,
@@ -277,6 +295,7 @@ fn a_revoked_gateway_is_forgotten_and_earlier_clients_can_still_decode_the_map()
     let name: NodeName = "gateway-1".parse().unwrap();
     m.run(Command::SetGateway(name.clone(), true)).unwrap();
     assert_eq!(m.state.gateways().unwrap(), std::slice::from_ref(&name));
+
     m.run(Command::Revoke {
         name,
         role: None,
@@ -284,6 +303,7 @@ fn a_revoked_gateway_is_forgotten_and_earlier_clients_can_still_decode_the_map()
     })
     .unwrap();
     assert!(m.state.gateways().unwrap().is_empty());
+    // The map must list the revocation under a role that older clients can decode.
     let roles: Vec<Role> = m
         .state
         .topology()

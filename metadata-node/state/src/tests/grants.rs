@@ -31,12 +31,14 @@ fn existing_objects_are_indexed_while_names_change() {
     let mut m = Machine::new();
     (0..1500).for_each(|number| drop(m.run(put(number, number)).unwrap()));
     m.run(remove("0007", false)).unwrap();
+
     m.run(Command::SetGrants(true)).unwrap();
     m.run(Command::PrepareGrants(Secret([1; 20]))).unwrap();
     assert_eq!(
         (m.state.enforcement().unwrap(), m.state.grant_key().unwrap()),
         (Enforcement::Indexing, None)
     );
+
     // These names lie on both sides of the scan's cursor.
     for command in [
         remove("0001", true),
@@ -47,6 +49,7 @@ fn existing_objects_are_indexed_while_names_change() {
     ] {
         m.run(command).unwrap();
     }
+
     m.run(Command::PrepareGrants(Secret([2; 20]))).unwrap();
     assert_eq!(m.state.enforcement().unwrap(), Enforcement::On);
     assert!(
@@ -55,6 +58,7 @@ fn existing_objects_are_indexed_while_names_change() {
             .all(|number| m.may_read(number, "b:read") != [1, 1400].contains(&number))
     );
     assert!(!m.may_read(0, "other:admin") && m.may_read(0, "*:read"));
+
     m.run(restore("0007")).unwrap();
     m.assert_same_after_reload();
     let mut auditor = crate::Auditor::default();
@@ -70,6 +74,7 @@ fn taking_a_permission_away_changes_the_key() {
     m.run(put(1, 1)).unwrap();
     m.run(Command::SetGrants(true)).unwrap();
     m.run(Command::PrepareGrants(Secret([1; 20]))).unwrap();
+
     let scopes = Command::SetScopes(User {
         name: "alice".parse().unwrap(),
         scopes: Vec::new(),

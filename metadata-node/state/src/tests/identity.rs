@@ -70,6 +70,7 @@ fn join_token_admits_only_one_principal() {
     let mut m = Machine::new();
     m.run(Command::CreateToken(token(1, Role::Data, None, 1_000)))
         .unwrap();
+
     assert_eq!(
         use_token(&mut m, 2, "data-9", 1),
         Err(ErrorCode::BadToken),
@@ -80,6 +81,7 @@ fn join_token_admits_only_one_principal() {
         Err(ErrorCode::AlreadyExists),
         "a node goes by that name"
     );
+
     assert_eq!(
         use_token(&mut m, 1, "data-9", 1),
         Ok(()),
@@ -100,6 +102,7 @@ fn join_token_admits_only_one_principal() {
         Err(ErrorCode::BadToken),
         "another name"
     );
+
     // A token reserves its name, both before and after it is used.
     m.run(Command::CreateToken(token(
         3,
@@ -117,6 +120,7 @@ fn join_token_admits_only_one_principal() {
             "{name}"
         );
     }
+
     // A token created for an existing node's name lets that node rejoin.
     m.run(Command::CreateToken(token(
         5,
@@ -126,6 +130,7 @@ fn join_token_admits_only_one_principal() {
     )))
     .unwrap();
     assert_eq!(use_token(&mut m, 5, "data-1", 1), Ok(()));
+
     m.run(Command::CreateToken(token(
         6,
         Role::Data,
@@ -138,6 +143,7 @@ fn join_token_admits_only_one_principal() {
         Err(ErrorCode::BadToken),
         "expired at this very moment"
     );
+
     // A revoked principal cannot rejoin with its original token, even if the token has not expired.
     m.run(revoke("data-9", Some(Role::Data))).unwrap();
     assert_eq!(
@@ -145,6 +151,7 @@ fn join_token_admits_only_one_principal() {
         Err(ErrorCode::BadToken),
         "revoked since"
     );
+
     m.run(Command::DropToken(TokenId([4; 32]))).unwrap();
     assert_eq!(use_token(&mut m, 4, "data-5", 1), Err(ErrorCode::BadToken));
     assert_eq!(
@@ -165,6 +172,7 @@ fn what_is_revoked_stays_so_and_a_metadata_node_for_good() {
     let second = m.state.topology().version;
     assert!(version < first && first < second);
     m.run(revoke("metadata-1", Some(Role::Metadata))).unwrap();
+
     let expected = [
         Revocation {
             actor: actor(Role::Metadata, "metadata-1"),
@@ -188,6 +196,7 @@ fn what_is_revoked_stays_so_and_a_metadata_node_for_good() {
         "in the order of their holders, which readers rely on"
     );
     assert!(topology.version > version, "everybody reads the map again");
+
     // Revoking again replaces the entry: there is one per principal.
     m.run(revoke("data-2", Some(Role::Data))).unwrap();
     assert_eq!(m.state.topology().revoked.len(), 3);
@@ -205,14 +214,17 @@ fn a_new_user_has_the_scopes_of_the_token_and_an_old_one_keeps_theirs() {
         let scopes = m.state.scopes(&NodeName::new("alice").unwrap()).unwrap();
         scopes.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
+
     let first = TokenRecord {
         scopes: vec!["b:write".parse().unwrap()],
         ..token(1, Role::Client, Some("alice"), 99)
     };
     m.run(Command::CreateToken(first)).unwrap();
     assert_eq!(scopes(&m), [""; 0]);
+
     use_token(&mut m, 1, "alice", 1).unwrap();
     assert_eq!(scopes(&m), ["b:write"]);
+
     // A token without scopes renews the user's certificate and leaves her scopes unchanged.
     m.run(Command::CreateToken(token(
         2,
@@ -223,6 +235,7 @@ fn a_new_user_has_the_scopes_of_the_token_and_an_old_one_keeps_theirs() {
     .unwrap();
     use_token(&mut m, 2, "alice", 2).unwrap();
     assert_eq!(scopes(&m), ["b:write"]);
+
     let name = NodeName::new("alice").unwrap();
     m.run(Command::SetScopes(User {
         name,
@@ -247,6 +260,7 @@ fn every_action_is_audited_in_a_hash_chain() {
         pool: "3x".parse().unwrap(),
         rules: BucketRules::default(),
     };
+
     m.apply(vec![act(1, bucket("one")), act(2, bucket("one"))]);
     // A retried request is recorded once.
     m.apply(vec![act(1, bucket("one"))]);
@@ -261,6 +275,7 @@ fn every_action_is_audited_in_a_hash_chain() {
         .unwrap();
     use_token(&mut m, 1, "data-9", 1).unwrap();
     use_token(&mut m, 1, "data-9", 1).unwrap();
+
     let lines = lines(&m);
     let told: Vec<(u64, bool, Option<ErrorCode>)> = lines
         .iter()
@@ -278,10 +293,12 @@ fn every_action_is_audited_in_a_hash_chain() {
         "{}",
         lines[3].act
     );
+
     assert_eq!(lines[0].before, [0; 32]);
     for pair in lines.windows(2) {
         assert_eq!(pair[1].before, pair[0].hash());
     }
+
     let page = m.state.query(
         &Query::Audit { first: 2, limit: 2 },
         &UnavailableDisks::new(),
@@ -296,6 +313,7 @@ fn every_action_is_audited_in_a_hash_chain() {
     assert_eq!(page, lines[1..3]);
     m.assert_same_after_reload();
     assert_eq!(troubles(&m.pairs()), [""; 0]);
+
     // The recount detects a modified record, a removed record and a truncated log.
     let pairs = m.pairs();
     let key = |number: u64| {
@@ -305,6 +323,7 @@ fn every_action_is_audited_in_a_hash_chain() {
             .unwrap()
             .clone()
     };
+
     let mut changed = pairs.clone();
     let other = AuditRecord {
         act: "nothing".into(),
@@ -315,6 +334,7 @@ fn every_action_is_audited_in_a_hash_chain() {
     without.remove(&key(3));
     let mut cut = pairs.clone();
     cut.remove(&key(4));
+
     for damaged in [changed, without, cut] {
         assert_ne!(troubles(&damaged), [""; 0]);
     }
@@ -328,6 +348,7 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
         Ok(other) => panic!("{other:?}"),
         Err(error) => Err(error.code),
     };
+
     let before = m.state.topology().version;
     assert_eq!(revoked(&mut m, "nobody"), Err(ErrorCode::NotFound));
     assert_eq!(
@@ -340,7 +361,9 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
         Ok(Role::Data),
         "it has registered"
     );
-    // A name stays known after its token is removed, and is known from a bound token before that is used.
+
+    // A name stays known after its token is removed. The name in a token is known even before the
+    // token is used.
     m.run(Command::CreateToken(token(
         1,
         Role::Client,
@@ -364,6 +387,7 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
         Ok(Role::Admin),
         "once more, by the revocation itself"
     );
+
     // The role is ambiguous for a user who only has scopes, and for a name used in two roles.
     let bob = NodeName::new("bob").unwrap();
     m.run(Command::SetScopes(User {
@@ -372,6 +396,7 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
     }))
     .unwrap();
     assert_eq!(revoked(&mut m, "bob"), Err(ErrorCode::BadRequest));
+
     m.run(Command::CreateToken(token(
         3,
         Role::Client,
@@ -380,6 +405,7 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
     )))
     .unwrap();
     assert_eq!(revoked(&mut m, "data-2"), Err(ErrorCode::BadRequest));
+
     // An operator with an audit record is known, and cannot revoke their own certificate.
     let by = Some(actor(Role::Admin, "ops"));
     let noted = Command::Note {
@@ -395,10 +421,12 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
         Err(ErrorCode::BadRequest),
         "by itself"
     );
+
     // The cluster cannot know a certificate that was issued offline, so an explicit role is accepted as
     // given.
     let offline = m.run(revoke("offline", Some(Role::Admin))).unwrap();
     assert_eq!(offline, Response::Revoked(actor(Role::Admin, "offline")));
+
     let by = Some(actor(Role::Admin, "ops"));
     m.apply(vec![Envelope {
         request: None,
@@ -410,6 +438,7 @@ fn a_name_is_revoked_in_the_one_role_in_which_it_is_known() {
         "node revoke client alice",
         "the line says what was found"
     );
+
     assert_eq!(troubles(&m.pairs()), [""; 0]);
     m.assert_same_after_reload();
 }

@@ -34,6 +34,7 @@ fn a_level_waits_for_the_last_old_node_and_then_keeps_it_out() {
         Err(ErrorCode::Unsupported)
     );
     assert_eq!(m.state.check_role(Role::Admin), Ok(()));
+
     let refused = raise(&mut m, VIEWERS).unwrap_err();
     assert_eq!(refused.code, ErrorCode::Unsafe);
     assert!(
@@ -48,10 +49,12 @@ fn a_level_waits_for_the_last_old_node_and_then_keeps_it_out() {
     raise(&mut m, VIEWERS).unwrap();
     raise(&mut m, VIEWERS).unwrap();
     assert_eq!(m.state.check_role(Role::Viewer), Ok(()));
+
     let refused = m.register_as(older(3), &[]).unwrap_err();
     assert_eq!(refused.code, ErrorCode::OtherRelease);
     let fits = format!("install release {}", Release::own().version);
     assert!(refused.hint.contains(&fits), "data-2 runs it: {refused:?}");
+
     assert_eq!(
         raise(&mut m, VIEWERS - 1).unwrap_err().code,
         ErrorCode::PreconditionFailed

@@ -22,7 +22,8 @@ fn to(pool: &str) -> Destination {
     }
 }
 
-/// The contents share chunks, and the last one is too long to be released at once.
+/// Builds the commit of test file number `content` in `pool`. The test files share chunks, and the
+/// last file's chunk list is too long to be released immediately.
 fn commit_of(content: u64, pool: PoolId) -> (FileCommit, Vec<PromisedChunk>) {
     let Command::CommitFile { file, chunks } =
         named(&Vec::from_iter(0..=content * 20), "x", Condition::None)
@@ -54,6 +55,7 @@ impl Machine {
             })
             .unwrap();
         }
+
         m.run(Command::CreateBucket {
             name: "c".parse().unwrap(),
             pool: "3x".parse().unwrap(),
@@ -72,6 +74,7 @@ impl Machine {
         else {
             panic!()
         };
+
         let (file, chunks) = commit_of(content, bucket.pool);
         self.run(Command::CommitFile {
             file: FileCommit {
@@ -92,9 +95,11 @@ impl Machine {
             .collect()
     }
 
-    /// Does what the leader does in one pass. Returns the number of moves.
+    /// Applies the expiries and moves that `scan` finds, as the leader does in one pass. Returns
+    /// the number of moves.
     fn carry_out(&mut self, scan: impl Fn(&Self, &Cursor) -> DuePage) -> usize {
         self.run(Command::PrepareGrants(Secret([0; 20]))).unwrap();
+
         let mut next = Some(Cursor::default());
         let mut moved = 0;
         while let Some(cursor) = next {
@@ -140,6 +145,7 @@ impl Machine {
         ))) else {
             panic!()
         };
+
         let scan =
             |m: &Self, cursor: &Cursor| m.state.due_by_request(&request, m.index, cursor).unwrap();
         if !is_interrupted {
@@ -197,10 +203,13 @@ fn a_shared_file_leaves_a_pool_with_its_last_bucket() {
     ["b", "c"]
         .into_iter()
         .for_each(|bucket| m.put_content(bucket, "x", 2));
+
     m.move_bucket("b", "x", "cool", false);
     assert_eq!(m.pools_of_content(2), [1, 2]);
+
     m.move_bucket("c", "", "cold", false);
     assert_eq!(m.pools_of_content(2), [2, 3]);
+
     assert_eq!(
         m.run(Command::Upkeep(UpkeepCommand::RemovePool(to("cool").pool)))
             .unwrap_err()
@@ -220,6 +229,7 @@ fn a_move_does_not_bring_back_a_deleted_file() {
         },
         Default::default(),
     );
+
     assert_eq!(
         m.run(Command::Store {
             file,
@@ -247,9 +257,11 @@ fn rules_act_by_age_and_retention_wins() {
     ["x", "y"]
         .into_iter()
         .for_each(|name| m.put_content("b", name, 0));
+
     m.add_rule("", 1000, Action::Move(to("cool")));
     m.add_rule("y", 2000, Action::Move(to("cold")));
     m.add_rule("x", 10, Action::Expire);
+
     for pool in [1, 2, 3, 3, 3] {
         m.apply_rules();
         assert_eq!((m.apply_rules(), m.pools_of_content(0)), (0, vec![pool]));
@@ -263,6 +275,7 @@ fn rules_act_by_age_and_retention_wins() {
         assert!(m.is_stored(b(), "x"));
         m.wait(1000);
     }
+
     m.apply_rules();
     assert_eq!(["x", "y"].map(|name| m.is_stored(b(), name)), [false, true]);
     m.run(restore("x")).unwrap();
@@ -295,11 +308,13 @@ fn run_history(steps: &[(i32, usize, usize, u64)]) {
                 m.collect();
             }
         }
+
         m.recount();
         for (bucket, name) in [("b", "x"), ("b", "y"), ("c", "x"), ("c", "y")] {
             m.is_stored(bucket.parse().unwrap(), name);
         }
     }
+
     ["b", "c"]
         .into_iter()
         .for_each(|bucket| m.move_bucket(bucket, "", "cold", false));
@@ -308,6 +323,7 @@ fn run_history(steps: &[(i32, usize, usize, u64)]) {
         m.run(Command::Upkeep(UpkeepCommand::RemovePool(to(pool).pool)))
             .unwrap();
     }
+
     m.recount();
     m.assert_same_after_reload();
 }
@@ -319,6 +335,7 @@ fn each_bucket_reads_shared_content_from_the_pool_that_it_chose() {
         .into_iter()
         .for_each(|bucket| m.put_content(bucket, "x", 1));
     m.move_bucket("b", "x", "cold", false);
+
     let pools = ["b", "c"].map(|bucket| {
         let query = Query::Object {
             bucket: bucket.parse().unwrap(),

@@ -71,6 +71,7 @@ impl Machine {
         for i in 1..=4u8 {
             machine.register(i, i).unwrap();
         }
+
         let based_on = machine.state.topology().version;
         let rows = vec![vec![DiskId(1), DiskId(2), DiskId(3)]];
         let name = "3x".parse().unwrap();
@@ -84,6 +85,7 @@ impl Machine {
                 based_on,
             })
             .unwrap();
+
         let name = "b".parse().unwrap();
         let pool = "3x".parse().unwrap();
         let rules = BucketRules {
@@ -115,6 +117,7 @@ impl Machine {
             now_ms: self.index + self.ahead_ms,
             items,
         });
+
         let outputs = self
             .state
             .apply(vec![(log_id, Entry::Commands(bytes.into()))])
@@ -165,6 +168,7 @@ impl Machine {
     fn assert_same_after_reload(&self) {
         let fresh = State::open(Box::new(MemoryStore::default())).unwrap();
         fresh.load(self.pairs().into_iter().map(Ok)).unwrap();
+
         let now = self.state.read();
         let then = fresh.read();
         assert_eq!(now.join_tokens, then.join_tokens);
@@ -194,6 +198,7 @@ impl Machine {
         let mut all = Vec::new();
         let mut seen = Vec::new();
         let mut first = None;
+
         loop {
             let (pieces, groups, as_of) = self.most_urgent(disk, &seen);
             let first = *first.get_or_insert(as_of);
@@ -212,8 +217,8 @@ impl Machine {
         }
     }
 
-    /// Reads all pages of one listing of a disk's most urgent groups, skipping `but`. Returns the chunks, the
-    /// groups and the Raft index.
+    /// Reads all pages of one listing of a disk's most urgent groups, skipping the excluded groups.
+    /// Returns the chunks, the groups and the Raft index.
     fn most_urgent(
         &self,
         disk: DiskId,
@@ -222,6 +227,7 @@ impl Machine {
         let mut all = Vec::new();
         let mut after = None;
         let mut first = None;
+
         loop {
             let known = first
                 .as_ref()
@@ -245,6 +251,7 @@ impl Machine {
             else {
                 panic!("{listed:?}")
             };
+
             first.get_or_insert((groups, as_of));
             all.extend(pieces.into_iter().map(|p| p.chunk));
             after = next;
@@ -255,6 +262,8 @@ impl Machine {
         }
     }
 
+    /// Reports that a disk has backfilled `pieces` and the `clean` groups, from a listing at Raft
+    /// index `as_of`.
     fn close(&mut self, disk: u32, pieces: &[ChunkId], clean: Vec<(PoolId, PgId)>, as_of: u64) {
         let slot = |c: &ChunkId| {
             self.state
@@ -268,6 +277,7 @@ impl Machine {
         let pieces = pieces.iter().map(|c| fetched(slot(c), *c)).collect();
         let incarnation = self.state.topology().disks[&DiskId(disk)].incarnation;
         let disk = DiskId(disk);
+
         self.run(Command::CloseTickets {
             disk,
             incarnation,
@@ -359,6 +369,7 @@ fn blocks(manifest: &Manifest) -> Vec<PromisedChunk> {
     manifest.blocks().iter().map(promised).collect()
 }
 
+/// Builds the commit of an unnamed file with these chunks and its root manifest block.
 fn file(mut chunks: Vec<PromisedChunk>, ack: Ack) -> Command {
     let ids: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
     let size = u64::from(CHUNK) * ids.len() as u64;
@@ -374,6 +385,7 @@ fn file(mut chunks: Vec<PromisedChunk>, ack: Ack) -> Command {
         parts: 0,
         ack,
     };
+
     chunks.extend(blocks(&manifest).pop());
     Command::CommitFile { file, chunks }
 }
@@ -393,6 +405,7 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
         "both in one zone"
     );
     assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::All)), few);
+
     let mut twice = chunk(1, &[0, 0]);
     twice.promises[1].slot = 1;
     assert_eq!(
@@ -400,6 +413,7 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
         few,
         "one disk is not two slots"
     );
+
     let mut old = chunk(1, &[0, 1]);
     old.promises[1].incarnation = Incarnation([99; 16]);
     assert_eq!(
@@ -407,12 +421,14 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
         few,
         "a promise of a wiped disk"
     );
+
     assert_eq!(m.state.counters().1.files, 0);
     assert_eq!(
         m.state.read().groups.values().sum::<u64>(),
         0,
         "refusals change nothing"
     );
+
     assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum)), Ok(()));
     assert_eq!(code(m.commit(vec![chunk(2, &[0, 1, 2])], Ack::All)), Ok(()));
     assert_eq!(
@@ -427,15 +443,18 @@ fn receipts_are_judged_against_the_rows_of_the_moment() {
 fn receipts_close_missed_write_tickets_but_not_bad_piece_tickets() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
+
     // Committing the same chunk with all three receipts closes the ticket.
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     assert_eq!(m.tickets(), 0);
+
     let disk = DiskId(2);
     let reported = [1, 77].map(|n| PoolChunk {
         pool: POOL,
         chunk: id(n),
     });
     assert_eq!(m.state.unreported(disk, &reported).unwrap(), reported[..1]);
+
     m.run(Command::ReportBad {
         disk,
         chunks: vec![(POOL, id(1)), (POOL, id(77))],
@@ -450,16 +469,19 @@ fn receipts_close_missed_write_tickets_but_not_bad_piece_tickets() {
         m.state.unreported(disk, &reported).unwrap().is_empty(),
         "who says it again makes no entry"
     );
+
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     assert_eq!(
         m.tickets(),
         1,
         "a receipt from before the rot was found proves nothing"
     );
+
     m.close(2, &[id(1)], vec![], 0);
     assert_eq!(m.tickets(), 1, "a ticket from after the listing stays");
     m.close(2, &[id(1)], vec![], m.index);
     assert_eq!(m.tickets(), 0);
+
     let void = Command::CloseTickets {
         disk,
         incarnation: Incarnation([9; 16]),
@@ -480,11 +502,13 @@ fn a_wiped_disk_is_dirty_until_its_listing_is_worked_off() {
     // The manifest block is stored like any other chunk.
     let mut expected: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
     m.commit(chunks[..2500].to_vec(), Ack::All).unwrap();
+
     m.register(3, 33).unwrap();
     assert_eq!(m.states(id(7))[2], PieceState::Missing);
     let (listed, groups, as_of) = m.missing(3);
     expected.sort();
     assert_eq!(listed, expected, "every chunk, once, over all pages");
+
     m.close(3, &listed, groups, as_of);
     assert_eq!(m.states(id(7)), [PieceState::Live; 3]);
     assert!(m.missing(3).0.is_empty());
@@ -496,22 +520,25 @@ fn too_many_tickets_become_a_dirty_mark_that_later_misses_renew() {
     m.commit((0..1024).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
         .unwrap();
     assert_eq!((m.tickets(), m.missing(3).1.len()), (1024, 0));
+
     m.commit(vec![chunk(5000, &[0, 1])], Ack::Quorum).unwrap();
     assert_eq!((m.tickets(), m.missing(3).1.len()), (1024, 1));
     let (listed, groups, as_of) = m.missing(3);
     assert!(listed.contains(&id(5000)));
+
     // Another write misses the disk during the backfill, so the dirty mark must survive `CloseTickets`.
     m.commit(vec![chunk(6000, &[0, 1])], Ack::Quorum).unwrap();
     m.close(3, &listed, groups, as_of);
     assert_eq!(m.tickets(), 0);
+
     let (listed, groups, as_of) = m.missing(3);
     assert!(listed.contains(&id(6000)) && groups.len() == 1);
     m.close(3, &listed, groups, as_of);
     assert!(m.missing(3).0.is_empty() && m.missing(3).1.is_empty());
 }
 
-/// A disk with a large backlog starts with the groups that one more failure would lose, regardless of key
-/// order.
+/// A disk with a large backlog starts with the groups that would lose data after one more failure,
+/// regardless of key order.
 #[test]
 fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
     let mut m = Machine::new();
@@ -529,18 +556,22 @@ fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
         based_on,
     })
     .unwrap();
+
     m.register(1, 11).unwrap();
     m.register(3, 33).unwrap();
+
     let (_, first, _) = m.most_urgent(DiskId(1), &[]);
     assert_eq!(
         first,
         [(POOL, PgId(0)), (other, PgId(1))],
         "one copy is left of these"
     );
+
     let (_, second, _) = m.most_urgent(DiskId(1), &first);
     assert_eq!(second, [(other, PgId(0))], "and two of this one");
     let all = [first, second].concat();
     assert_eq!(m.most_urgent(DiskId(1), &all).1, []);
+
     // Groups with no reachable source must not delay the others.
     let silent: UnavailableDisks = [DiskId(2), DiskId(3)].into();
     let listed = m
@@ -559,6 +590,7 @@ fn the_groups_that_are_nearest_to_a_loss_are_listed_first() {
 fn group_with_only_tickets_is_not_listed_as_dirty() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum).unwrap();
+
     let listed = m
         .state
         .list_missing(DiskId(3), Listing::default(), &UnavailableDisks::new())
@@ -590,12 +622,14 @@ fn a_request_id_gets_one_answer_and_one_effect() {
             rules: BucketRules::default(),
         },
     };
+
     // Retries get the first response, both within one entry and in a later one.
     assert_eq!(
         m.apply(vec![item(), item()]),
         [Ok(Response::Done), Ok(Response::Done)]
     );
     assert_eq!(m.apply(vec![item()]), [Ok(Response::Done)]);
+
     let other = Envelope {
         request: Some(RequestId::new(6, [6; 10])),
         ..item()
@@ -616,6 +650,7 @@ fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
     let Command::CommitFile { file: whole, .. } = whole else {
         panic!("a file")
     };
+
     let ids = all.iter().map(|c| c.id).collect();
     let blocks = blocks(&Manifest::new(whole.size, CHUNK, ids).unwrap());
     let (first, rest) = all.split_at(MAX_CHUNKS_PER_COMMIT);
@@ -634,11 +669,13 @@ fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
         },
         chunks: rest.clone(),
     };
+
     assert_eq!(
         code(m.run(last(1))),
         Err(ErrorCode::NotFound),
         "the part has not come"
     );
+
     let part = |pool| Command::CommitPart {
         part: PartCommit {
             owner: user(),
@@ -668,6 +705,7 @@ fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
         Err(ErrorCode::BadRequest),
         "another file without its part"
     );
+
     m.run(last(1)).unwrap();
     let page = |first| match m.state.query(
         &Query::File { id: file_id, first },
@@ -679,6 +717,7 @@ fn parts_belong_to_their_upload_and_pool_and_show_only_with_the_file() {
     let mut ids = page(0);
     ids.extend(page(ids.len() as u64));
     assert_eq!(ids, all.iter().map(|c| c.id).collect::<Vec<_>>());
+
     assert_eq!(
         code(m.run(last(1))),
         Err(ErrorCode::NotFound),
@@ -696,14 +735,17 @@ fn names_move_and_buckets_count() {
         }
         command
     };
+
     for (n, object) in [(1, "x"), (2, "x"), (2, "x"), (2, "y")] {
         m.run(name(n, object)).unwrap();
     }
+
     let bucket = |m: &Machine| match m.state.query(&Query::Bucket(b()), &UnavailableDisks::new()) {
         Ok(QueryReply::Bucket(bucket)) => (bucket.objects, bucket.bytes),
         other => panic!("{other:?}"),
     };
     assert_eq!(bucket(&m), (2, 2 * u64::from(CHUNK)));
+
     let references = |m: &Machine, n: u64| {
         let Command::CommitFile { file, .. } = file(vec![chunk(n, &[])], Ack::All) else {
             panic!()
@@ -719,6 +761,7 @@ fn names_move_and_buckets_count() {
     };
     // The noncurrent version of `x` still references its file.
     assert_eq!((references(&m, 1), references(&m, 2)), (1, 2));
+
     assert_eq!(
         code(m.run(Command::RemoveBucket {
             name: b(),
@@ -728,6 +771,7 @@ fn names_move_and_buckets_count() {
     );
 }
 
+/// Returns the name of the bucket that `Machine::new` creates.
 fn b() -> BucketName {
     "b".parse().unwrap()
 }
@@ -738,6 +782,7 @@ fn a_dump_loads_into_the_same_state() {
     m.commit((0..50).map(|n| chunk(n, &[0, 1])).collect(), Ack::Quorum)
         .unwrap();
     m.register(3, 44).unwrap();
+
     let mut pairs = Vec::new();
     let applied = m.state.dump(|k, v| {
         pairs.push((k.to_vec(), v.to_vec()));
@@ -745,6 +790,7 @@ fn a_dump_loads_into_the_same_state() {
     });
     let copy = State::open(Box::new(MemoryStore::default())).unwrap();
     copy.load(pairs.into_iter().map(Ok)).unwrap();
+
     assert_eq!(copy.applied(), applied.unwrap());
     assert_eq!(copy.counters(), m.state.counters());
     assert_eq!(copy.topology(), m.state.topology());

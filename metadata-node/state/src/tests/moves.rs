@@ -57,6 +57,7 @@ fn released(m: &Machine, disk: u32) -> bool {
 fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+
     move_to(&mut m, 4);
     let moved_at = m.index;
     let source = Source {
@@ -68,6 +69,7 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
         (row(&m).slots[0], row(&m).sources[0].clone()),
         (DiskId(4), vec![source])
     );
+
     let grades = |m: &Machine, silent: &[u32]| {
         let silent: UnavailableDisks = silent.iter().map(|&d| DiskId(d)).collect();
         let g = m.state.grades(&silent).unwrap();
@@ -85,21 +87,25 @@ fn a_moving_slot_counts_by_its_source_until_its_disk_has_everything() {
         (0, 2, 0),
         "what comes from now on is on the new disk only"
     );
+
     let (mut listed, groups, as_of) = m.missing(4);
     listed.sort();
     assert_eq!((listed.contains(&id(1)), groups), (true, vec![GROUP]));
+
     // An upload that started before the move has the source's receipt. It counts, and the new disk gets a
     // ticket.
     let mut before = chunk(2, &[0, 1]);
     before.promises[0].disk = DiskId(1);
     assert_eq!(code(m.commit(vec![before], Ack::Quorum)), Ok(()));
     assert_eq!(m.state.work_of(&[DiskId(4), DiskId(1)]), [DiskId(4)]);
+
     close(&mut m, 4, &[id(1)], true, as_of);
     assert_eq!(row(&m).dirty_at[0], None);
     assert!(
         !row(&m).sources[0].is_empty() && !released(&m, 1),
         "a ticket is open"
     );
+
     let (left, _, as_of) = m.missing(4);
     let now = m.index;
     assert!(left.contains(&id(2)) && as_of == now);
@@ -120,6 +126,7 @@ fn moves_are_judged_against_the_row_of_the_moment() {
         row_version,
         reason: Reason::Drain,
     };
+
     let bad = [
         planned(0, 4, version + 1),
         planned(0, 1, version),
@@ -133,6 +140,7 @@ fn moves_are_judged_against_the_row_of_the_moment() {
         version,
         "stale, itself, a node of the row, unknown disk, unknown slot"
     );
+
     m.run(Command::MoveSlots(vec![
         planned(0, 4, version),
         planned(1, 1, version),
@@ -153,6 +161,7 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
     m.register(1, 99).unwrap();
     assert!(!row(&m).sources[0][0].vouched);
     assert_eq!(m.states(id(1))[0], PieceState::Missing);
+
     let mut m = Machine::new();
     m.register(5, 5).unwrap();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
@@ -161,6 +170,7 @@ fn source_stops_counting_after_a_wipe_or_a_second_move() {
     to_new.promises[0].disk = DiskId(4);
     to_new.promises[0].incarnation = Incarnation([4; 16]);
     m.commit(vec![to_new], Ack::All).unwrap();
+
     move_to(&mut m, 5);
     let sources: Vec<(u32, bool)> = row(&m).sources[0]
         .iter()
@@ -181,6 +191,7 @@ fn bad_piece_on_a_source_counts_as_missing_but_is_not_backfilled() {
     m.commit(vec![chunk(1, &[0, 1, 2]), chunk(2, &[0, 1, 2])], Ack::All)
         .unwrap();
     move_to(&mut m, 4);
+
     m.run(Command::ReportBad {
         disk: DiskId(1),
         chunks: vec![(POOL, id(1))],
@@ -193,6 +204,7 @@ fn bad_piece_on_a_source_counts_as_missing_but_is_not_backfilled() {
         [],
         "it need not fetch what it gives away"
     );
+
     let (_, _, as_of) = m.missing(4);
     close(&mut m, 4, &[id(1), id(2)], true, as_of);
     assert_eq!(
@@ -208,14 +220,17 @@ fn deletion_held_back_keeps_sources() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
     move_to(&mut m, 4);
+
     m.state.begin_again(Membership::default()).unwrap();
     assert!(
         !row(&m).sources[0][0].vouched,
         "the move may have ended since"
     );
+
     let (_, _, as_of) = m.missing(4);
     close(&mut m, 4, &[id(1)], true, as_of);
     assert!(!row(&m).sources[0].is_empty());
+
     let before = m.index;
     m.run(Command::AllowDeletion { epoch: 7 }).unwrap();
     assert!(row(&m).sources[0].is_empty() && released_since(&m, 1, (7, before)));
@@ -225,8 +240,10 @@ fn deletion_held_back_keeps_sources() {
 fn automatic_actions_are_logged_and_old_events_are_pruned() {
     use wmall_proto::capacity::CapacityLevel;
     use wmall_proto::event::{EventKind, MAX_EVENTS};
+
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+
     m.run(Command::RecordDisks {
         down: vec![DiskId(1)],
         back: vec![],
@@ -237,6 +254,7 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
         back: vec![DiskId(2)],
     })
     .unwrap();
+
     move_to(&mut m, 4);
     let (left, _, as_of) = m.missing(4);
     close(&mut m, 4, &left, true, as_of);
@@ -245,6 +263,7 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
         chunks: vec![(POOL, id(1))],
     })
     .unwrap();
+
     let conditions = |halted, moving| {
         let level = CapacityLevel::Warning;
         let ratio_ppm = 710_000;
@@ -259,6 +278,7 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
     m.run(conditions(Some((2, 5)), true)).unwrap();
     m.run(conditions(None, false)).unwrap();
     m.run(conditions(None, false)).unwrap();
+
     let events = |m: &Machine, first| match m.state.query(
         &Query::Events { first, limit: 100 },
         &UnavailableDisks::new(),
@@ -280,6 +300,7 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
         kinds, expected,
         "each once, and nothing where nothing changed"
     );
+
     for n in 0..MAX_EVENTS {
         let (down, back) = if n % 2 == 0 {
             (vec![DiskId(2)], vec![])
@@ -293,6 +314,7 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
         (first.number, &first.what),
         (8, &EventKind::DiskDown { disk: DiskId(2) })
     );
+
     let mut auditor = Auditor::default();
     m.pairs()
         .iter()
@@ -300,8 +322,8 @@ fn automatic_actions_are_logged_and_old_events_are_pruned() {
     assert_eq!(auditor.finish().troubles, Vec::<String>::new());
 }
 
-/// Hours of one plan per second must not push everything else out of the event log, and the aggregated events
-/// must add up to the slots moved.
+/// The leader may plan moves every second for hours. Those moves must not push everything else out
+/// of the event log, and the aggregated events must add up to the slots moved.
 #[test]
 fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
     use wmall_proto::event::EventKind;
@@ -316,6 +338,7 @@ fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
         let (left, _, as_of) = m.missing(to);
         close(&mut m, to, &left, true, as_of);
     }
+
     let told = |m: &Machine| match m.state.query(
         &Query::Events {
             first: 1,
@@ -333,6 +356,7 @@ fn move_events_are_aggregated_per_minute_and_flushed_when_idle() {
         slots,
     };
     assert_eq!(told(&m), [moves(1), moves(60), moves(60), moves(60)]);
+
     let rest = Command::RecordConditions {
         level: wmall_proto::capacity::CapacityLevel::Safe,
         ratio_ppm: 0,
@@ -355,6 +379,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
     let (left, _, as_of) = m.missing(4);
     close(&mut m, 4, &left, true, as_of);
     assert!(row(&m).sources[0].is_empty());
+
     // The upload started while slot 0 was on disk 1, which keeps the piece until the upload is fenced.
     let few = Err(ErrorCode::TooFewReceipts);
     let mut late = chunk(1, &[0, 1]);
@@ -364,6 +389,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
         few,
         "of another life"
     );
+
     assert_eq!(code(m.commit(vec![chunk(1, &[0, 1])], Ack::Quorum)), Ok(()));
     assert_eq!(
         row(&m).sources[0]
@@ -377,6 +403,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
         PieceState::Missing,
         "it counts where it should be"
     );
+
     let (left, _, as_of) = m.missing(4);
     assert!(left.contains(&id(1)));
     close(&mut m, 4, &left, false, as_of);
@@ -389,6 +416,7 @@ fn a_promise_of_a_disk_that_was_released_counts_and_makes_it_a_source_again() {
 fn a_disk_that_failed_counts_again_once_it_has_been_looked_through() {
     let mut m = Machine::new();
     m.commit(vec![chunk(1, &[0, 1, 2])], Ack::All).unwrap();
+
     m.run(Command::MarkUnverified(DiskId(1))).unwrap();
     assert_eq!(row(&m).dirty_at[0], Some(wmall_proto::pg::UNVERIFIED));
     let g = m.state.grades(&UnavailableDisks::new()).unwrap();
@@ -400,11 +428,13 @@ fn a_disk_that_failed_counts_again_once_it_has_been_looked_through() {
         "it may well be all there"
     );
     assert_eq!(m.state.work_of(&[DiskId(1)]), [DiskId(1)]);
+
     // A dirty slot is not turned into a merely unverified one.
     m.run(Command::MarkDirty(DiskId(2))).unwrap();
     let marked = row(&m).dirty_at[1];
     m.run(Command::MarkUnverified(DiskId(2))).unwrap();
     assert_eq!(row(&m).dirty_at[1], marked);
+
     let (_, groups, as_of) = m.missing(1);
     assert_eq!(groups, [GROUP]);
     close(&mut m, 1, &[], true, as_of);

@@ -60,6 +60,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
         id: DiskId(1),
         starts,
     };
+
     assert_eq!(
         m.register_with_starts(1, 10, 5),
         told(5),
@@ -71,6 +72,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
         "the same process registers again"
     );
     assert!(m.is_disk_clean(1) && m.copies_seen() == 0);
+
     // The disk is replaced by an older copy of itself.
     assert_eq!(
         m.register_with_starts(1, 11, 3),
@@ -78,15 +80,18 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
         "it goes on above all that any copy has had"
     );
     assert!(!m.is_disk_clean(1) && m.copies_seen() == 1);
+
     let all = m.missing(1);
     assert!(!all.0.is_empty() && !all.1.is_empty());
     m.close(1, &all.0, all.1, all.2);
     assert!(m.is_disk_clean(1));
+
     // The older copy continues from the count it was given. Then the original disk registers again.
     assert_eq!(m.register_with_starts(1, 12, 7), told(7));
     assert!(m.is_disk_clean(1) && m.copies_seen() == 1);
     assert_eq!(m.register_with_starts(1, 13, 6), told(8));
     assert!(!m.is_disk_clean(1) && m.copies_seen() == 2);
+
     // A copy taken while the disk was in use has a plausible start count, but its journal ends too early.
     assert_eq!(
         m.register_with_stale_disks(3, 30, 2, &[DiskId(3)]),
@@ -96,6 +101,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
         }
     );
     assert!(!m.is_disk_clean(3) && m.copies_seen() == 3);
+
     // Two processes report the same start count, so the second has a duplicate.
     assert_eq!(
         m.register_with_starts(2, 20, 9),
@@ -119,6 +125,7 @@ fn stale_or_duplicate_disk_does_not_count_until_reverified() {
 fn of_two_processes_that_register_at_once_the_later_one_asks_again() {
     let mut m = Machine::new();
     m.register_with_starts(1, 10, 5);
+
     let registration = Registration {
         process: [11; 16],
         ..registration(1, 1)
@@ -133,6 +140,7 @@ fn of_two_processes_that_register_at_once_the_later_one_asks_again() {
         m.state.process_of(&NodeName::new("data-1").unwrap()),
         Some([10; 16])
     );
+
     m.state.begin_again(Membership::default()).unwrap();
     assert_eq!(
         m.state.process_of(&NodeName::new("data-1").unwrap()),
@@ -161,6 +169,7 @@ fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
     let at = |m: &Machine| m.state.clock();
     assert!(at(&m).now_ms > 0 && !at(&m).may_jump);
     let before = at(&m).now_ms;
+
     // An entry from a previous leader whose clock was behind.
     let items = vec![Envelope {
         request: None,
@@ -174,6 +183,7 @@ fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
         .apply(vec![(log_id, Entry::Commands(bytes.into()))])
         .unwrap();
     assert_eq!(at(&m).now_ms, before);
+
     m.state.begin_again(Membership::default()).unwrap();
     assert_eq!(
         at(&m),
@@ -183,6 +193,7 @@ fn the_clock_of_the_entries_only_rises_and_may_jump_once_in_each_life() {
         },
         "how long ago that was, the nodes' clocks tell"
     );
+
     m.ahead_ms = 1_000_000;
     m.run(Command::BeginEpoch {
         epoch: 3,
@@ -235,6 +246,7 @@ fn duplicate_process_is_reported_for_a_day() {
             .map(|c| (c.name.to_string(), c.refused))
             .collect::<Vec<_>>()
     };
+
     assert!(m.state.is_news(&node, Some(&at), 0) && seen(&m, 0).is_empty());
     m.run(Command::RecordClone {
         node: node.clone(),
@@ -247,6 +259,7 @@ fn duplicate_process_is_reported_for_a_day() {
         [("data-1".to_string(), Some(at.clone()))]
     );
     assert!(seen(&m, now_ms + DAY).is_empty());
+
     assert!(
         !m.state.is_news(&node, Some(&at), now_ms + 599_999),
         "it asks every five seconds"
@@ -259,6 +272,7 @@ fn duplicate_process_is_reported_for_a_day() {
         !m.state.is_news(&node, None, now_ms + 14_999),
         "nor are two that take turns worth more"
     );
+
     let stranger = NodeName::new("data-99").unwrap();
     m.run(Command::RecordClone {
         node: stranger,
@@ -277,10 +291,12 @@ fn duplicate_process_is_reported_for_a_day() {
 fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     use crate::command::Operate;
     let mut m = Machine::new();
+
     // Every other node has one disk of weight 1.
     m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[])
         .unwrap();
     assert_eq!(m.weights("data-5"), [(1, Some(1_000_000))]);
+
     let node = NodeName::new("data-5").unwrap();
     // An operator can decline the request.
     let no = DiskId(5);
@@ -292,6 +308,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     let version = m.state.draft().version;
     m.operate(Operate::ApplyLayout { version }).unwrap();
     assert_eq!(m.weights("data-5"), [(1, None)]);
+
     m.register_as(asking(5, "z1", &[("d", 999_999)]), &[])
         .unwrap();
     assert_eq!(
@@ -301,6 +318,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     );
     m.register_as(asking(5, "z1", &[("d", 1_000_000)]), &[])
         .unwrap();
+
     // The limit holds across repeated registrations and any number of disks.
     let many: Vec<String> = (0..10).map(|i| format!("d{i}")).collect();
     let many: Vec<(&str, u32)> = many.iter().map(|name| (name.as_str(), 2)).collect();
@@ -312,6 +330,7 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
         "three times what others have: {:?}",
         m.weights("data-5")
     );
+
     // The node requests a different zone than it first registered with.
     m.register_as(asking(5, "z0", &[("d", 1_000_000)]), &[])
         .unwrap();
@@ -323,11 +342,13 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
         )
     };
     assert_eq!(zone(&m), ("z1".into(), Some("z0".into())));
+
     let again = asking(5, "z0", &[("d", 1_000_000)]);
     assert!(
         m.state.registered(&again).is_some(),
         "to ask again changes nothing"
     );
+
     // The operator applies the reviewed draft. Later requests stay pending.
     m.operate(Operate::StageWaiting { node: node.clone() })
         .unwrap();
@@ -336,12 +357,14 @@ fn a_weight_above_the_usual_waits_for_an_operator_and_so_does_another_zone() {
     m.register_as(asking(5, "z7", &[("d", 900_000)]), &[])
         .unwrap();
     assert_eq!(m.state.draft(), draft, "a node changes no draft");
+
     m.operate(Operate::ApplyLayout {
         version: draft.version,
     })
     .unwrap();
     assert_eq!(m.weights("data-5")[0], (1_000_000, None));
     assert_eq!(zone(&m), ("z0".into(), Some("z7".into())));
+
     // The node reverts to its effective zone, so nothing is pending.
     m.register_as(asking(5, "z0", &[("d", 800_000)]), &[])
         .unwrap();
@@ -357,6 +380,7 @@ fn a_node_that_joined_by_a_token_that_says_so_waits_with_all_its_disks() {
     use crate::command::Operate;
     use wmall_proto::Role;
     use wmall_proto::identity::{TokenId, TokenRecord};
+
     let mut m = Machine::new();
     let id = TokenId([7; 32]);
     let token = TokenRecord {
@@ -377,8 +401,10 @@ fn a_node_that_joined_by_a_token_that_says_so_waits_with_all_its_disks() {
         key: [1; 32],
     })
     .unwrap();
+
     m.register_as(asking(5, "z1", &[("d", 1)]), &[]).unwrap();
     assert_eq!(m.weights("data-5"), [(0, Some(1))]);
+
     m.operate(Operate::StageWaiting { node: name.clone() })
         .unwrap();
     let version = m.state.draft().version;
@@ -399,6 +425,7 @@ fn a_zone_that_would_have_a_part_of_every_group_waits() {
     m.register_as(asking(5, "z9", &[("d", 1)]), &[]).unwrap();
     assert_eq!(m.weights("data-5"), [(0, Some(1))]);
     assert_eq!(m.state.topology().zone_count(), 2);
+
     m.register_as(asking(6, "z1", &[("d", 1)]), &[]).unwrap();
     assert_eq!(m.weights("data-6"), [(1, None)]);
 }
@@ -417,6 +444,7 @@ fn disks_are_bounded_before_anything_is_registered() {
         let disks: Vec<(&str, u32)> = names.iter().map(|name| (name.as_str(), 1)).collect();
         code(m.register_as(asking(i, "z1", &disks), &[]))
     };
+
     assert_eq!(come(&mut m, 5, &names(0, 60)), Ok(()));
     let before = version(&m);
     // New disk names count toward the limit, so a node cannot fill the cluster map by renaming its disks.
@@ -427,6 +455,7 @@ fn disks_are_bounded_before_anything_is_registered() {
         Err(ErrorCode::OutOfBounds)
     );
     assert_eq!(version(&m), before, "nothing was registered");
+
     let mut node = 6;
     loop {
         let room = MAX_DISKS - m.state.topology().disks.len();
@@ -439,6 +468,7 @@ fn disks_are_bounded_before_anything_is_registered() {
         );
         node += 1;
     }
+
     assert_eq!(
         come(&mut m, node, &names(0, 1)),
         Err(ErrorCode::OutOfBounds)
@@ -448,6 +478,7 @@ fn disks_are_bounded_before_anything_is_registered() {
         Ok(()),
         "who is there comes up again"
     );
+
     assert_eq!(m.state.encoded_map().decode().unwrap(), *m.state.topology());
     let encoded = m.state.encoded_map();
     m.register(1, 99).unwrap();
@@ -463,6 +494,7 @@ fn a_restore_adopts_only_revocations_that_two_data_nodes_report() {
         before: 77,
         at_ms: u64::MAX,
     };
+
     for (node, adopted) in [("one", 0), ("one", 0), ("two", 1)] {
         m.run(Command::MergeRevocations(
             node.parse().unwrap(),
@@ -471,6 +503,7 @@ fn a_restore_adopts_only_revocations_that_two_data_nodes_report() {
         .unwrap();
         assert_eq!(m.state.topology().revoked.len(), adopted);
     }
+
     assert_eq!(m.state.missing_revocations(vec![revocation]), []);
     m.assert_same_after_reload();
 }

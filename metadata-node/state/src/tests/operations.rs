@@ -19,6 +19,7 @@ fn reopened(m: &Machine) -> Machine {
             Ok(())
         })
         .unwrap();
+
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.load(pairs.into_iter()).unwrap();
     Machine {
@@ -83,6 +84,7 @@ fn the_map_names_the_members_also_after_a_start() {
         incarnation,
     };
     let nodes = std::collections::BTreeMap::from([(1, member)]);
+
     m.index += 1;
     let log_id = LogId::new(1, 1, m.index);
     let membership = Membership {
@@ -92,6 +94,7 @@ fn the_map_names_the_members_also_after_a_start() {
     m.state
         .apply(vec![(log_id, Entry::Membership(membership))])
         .unwrap();
+
     let members = |m: &Machine| m.state.topology().members.clone();
     assert_eq!(
         members(&m).iter().map(|m| &m.address).collect::<Vec<_>>(),
@@ -105,6 +108,7 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
     let mut m = Machine::new();
     assert_eq!(drain(&mut m, &[1], Some(4)), Ok(Response::Job(1)));
     assert!(disk(&m, 1).draining && disk(&m, 1).successor == Some(DiskId(4)));
+
     for other in [
         drain(&mut m, &[1], None),
         drain(&mut m, &[2], Some(1)),
@@ -112,17 +116,21 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
     ] {
         assert_eq!(other, Err(ErrorCode::AlreadyExists), "a disk is in one job");
     }
+
     let change =
         |m: &mut Machine, number, change| operate(m, Operate::ChangeJob { number, change });
     change(&mut m, 1, JobChange::Pause).unwrap();
     assert!(disk(&m, 1).drain_paused && disk(&m, 1).draining);
     let job = m.state.jobs()[0].clone();
     assert_eq!((job.state, job.running_since_ms), (JobState::Paused, None));
+
     change(&mut m, 1, JobChange::Resume).unwrap();
     assert!(!disk(&m, 1).drain_paused);
+
     // The job does not end until the disk is empty, whatever the leader proposed.
     operate(&mut m, Operate::EndJobs(vec![1])).unwrap();
     assert_eq!(m.state.jobs()[0].state, JobState::Running);
+
     let planned = SlotMove {
         group: (POOL, PgId(0)),
         slot: 0,
@@ -137,6 +145,7 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
         JobState::Running,
         "it is the source yet"
     );
+
     let (_, groups, as_of) = m.missing(4);
     let clean = Command::CloseTickets {
         disk: DiskId(4),
@@ -157,6 +166,7 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
         job: 1,
         what: "x".into()
     }));
+
     assert_eq!(
         change(&mut m, 1, JobChange::Pause),
         Err(ErrorCode::PreconditionFailed)
@@ -165,6 +175,7 @@ fn a_job_marks_its_disks_is_paused_resumed_and_ends_when_they_are_empty() {
         change(&mut m, 9, JobChange::Cancel),
         Err(ErrorCode::NotFound)
     );
+
     // Jobs survive a restart.
     let jobs = m.state.jobs();
     let again = reopened(&m);
@@ -185,12 +196,14 @@ fn a_cancelled_job_and_an_undrain_let_disks_take_pieces_again() {
             },
         )
     };
+
     assert_eq!(
         undrain(&mut m, &[1]),
         Err(ErrorCode::AlreadyExists),
         "the job is about more"
     );
     assert!(disk(&m, 1).draining);
+
     operate(
         &mut m,
         Operate::ChangeJob {
@@ -201,6 +214,7 @@ fn a_cancelled_job_and_an_undrain_let_disks_take_pieces_again() {
     .unwrap();
     assert!(!disk(&m, 1).draining && !disk(&m, 2).draining);
     assert_eq!(m.state.jobs()[0].state, JobState::Cancelled);
+
     drain(&mut m, &[1], None).unwrap();
     undrain(&mut m, &[1]).unwrap();
     assert_eq!(
@@ -221,6 +235,7 @@ fn a_layout_is_applied_as_it_was_looked_at_and_holds_until_the_configuration_cha
             },
         )
     };
+
     assert_eq!(stage(&mut m, 1, 0), Err(ErrorCode::OutOfBounds));
     assert_eq!(stage(&mut m, 1, 2_000_000), Err(ErrorCode::OutOfBounds));
     assert_eq!(stage(&mut m, 99, 5), Err(ErrorCode::NotFound));
@@ -228,6 +243,7 @@ fn a_layout_is_applied_as_it_was_looked_at_and_holds_until_the_configuration_cha
         operate(&mut m, Operate::ApplyLayout { version: 0 }),
         Err(ErrorCode::PreconditionFailed)
     );
+
     stage(&mut m, 1, 5).unwrap();
     let seen = m.state.draft().version;
     stage(&mut m, 2, 7).unwrap();
@@ -235,17 +251,21 @@ fn a_layout_is_applied_as_it_was_looked_at_and_holds_until_the_configuration_cha
         operate(&mut m, Operate::ApplyLayout { version: seen }),
         Err(ErrorCode::PreconditionFailed)
     );
+
     stage(&mut m, 2, 1).unwrap();
     assert_eq!(
         m.state.draft().weights,
         [(DiskId(1), 5)],
         "as it is now is no change"
     );
+
     let version = m.state.draft().version;
     operate(&mut m, Operate::ApplyLayout { version }).unwrap();
     assert_eq!((disk(&m, 1).weight, m.state.draft().weights.len()), (5, 0));
+
     m.register(1, 1).unwrap();
     assert_eq!(disk(&m, 1).weight, 5, "a restart does not undo it");
+
     stage(&mut m, 1, 9).unwrap();
     operate(&mut m, Operate::RevertLayout).unwrap();
     assert_eq!(m.state.draft().weights, []);
@@ -264,8 +284,10 @@ fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() 
         })
         .unwrap();
     };
+
     quarantine(&mut m, 77);
     assert_eq!(disk(&m, 1).quarantined_ms, None, "that was another life");
+
     quarantine(&mut m, 1);
     assert_eq!(disk(&m, 1).quarantined_ms, Some(m.index));
     assert!(
@@ -273,6 +295,7 @@ fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() 
             .iter()
             .any(|e| matches!(e, EventKind::DiskQuarantined { .. }))
     );
+
     // Only two of the three receipts count, and the quarantined disk gets a ticket.
     assert_eq!(
         code(m.commit(vec![chunk(2, &[0, 1])], Ack::Quorum)),
@@ -280,6 +303,7 @@ fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() 
     );
     m.commit(vec![chunk(2, &[0, 1, 2])], Ack::Quorum).unwrap();
     assert!(m.missing(1).0.contains(&id(2)));
+
     let release = |m: &mut Machine| {
         operate(
             m,
@@ -297,6 +321,7 @@ fn a_disk_in_quarantine_promises_nothing_and_counts_again_once_looked_through() 
         "nothing of it is vouched for yet"
     );
     assert_eq!(release(&mut m), Err(ErrorCode::PreconditionFailed));
+
     // Wiping a disk ends its quarantine.
     quarantine(&mut m, 1);
     m.register(1, 42).unwrap();
@@ -315,18 +340,22 @@ fn a_disk_is_forgotten_only_when_nothing_depends_on_it() {
             },
         )
     };
+
     assert_eq!(forget(&mut m, 1), Err(ErrorCode::Unsafe));
     assert_eq!(forget(&mut m, 99), Err(ErrorCode::NotFound));
+
     drain(&mut m, &[4], None).unwrap();
     assert_eq!(
         forget(&mut m, 4),
         Err(ErrorCode::Unsafe),
         "a job is about it"
     );
+
     operate(&mut m, Operate::EndJobs(vec![1])).unwrap();
     forget(&mut m, 4).unwrap();
     let topology = m.state.topology();
     assert_eq!((topology.disks.len(), topology.nodes.len()), (3, 3));
+
     m.register(4, 4).unwrap();
     assert!(
         m.state.topology().disks.contains_key(&DiskId(5)),
@@ -346,8 +375,10 @@ fn mutes_and_maintenance_are_kept_and_end() {
             },
         )
     };
+
     mute(&mut m, Some(500)).unwrap();
     assert_eq!((m.state.mutes(499).len(), m.state.mutes(500).len()), (1, 0));
+
     let node = NodeName::new("n1").unwrap();
     let node = m
         .state
@@ -365,6 +396,7 @@ fn mutes_and_maintenance_are_kept_and_end() {
         },
     )
     .unwrap();
+
     m.register(1, 1).unwrap();
     let mut m = reopened(&m);
     assert_eq!(m.state.mutes(0).len(), 1);
@@ -373,6 +405,7 @@ fn mutes_and_maintenance_are_kept_and_end() {
         Some(900),
         "a restart does not end it"
     );
+
     mute(&mut m, None).unwrap();
     assert_eq!(m.state.mutes(0).len(), 0);
 }
@@ -390,6 +423,7 @@ fn samples_are_kept_for_thirty_days_and_a_clock_that_went_back_adds_none() {
     (1..=730u64).for_each(|at| drop(note(at * 10)));
     note(7300);
     note(5);
+
     let samples = m.state.samples();
     assert_eq!(
         (samples.len(), samples[0].at_ms, samples[719].at_ms),
@@ -427,6 +461,7 @@ fn challenges_target_only_pieces_that_the_disk_should_have() {
         None,
         "there is nothing"
     );
+
     m.commit(
         vec![
             chunk(1, &[0, 1, 2]),
@@ -436,6 +471,7 @@ fn challenges_target_only_pieces_that_the_disk_should_have() {
         Ack::Quorum,
     )
     .unwrap();
+
     let mut seen = std::collections::BTreeSet::new();
     for n in 0..=255u8 {
         let expected = m
@@ -449,6 +485,7 @@ fn challenges_target_only_pieces_that_the_disk_should_have() {
     }
     assert!(seen.contains(&id(1)) && seen.contains(&id(2)), "{seen:?}");
     assert!(!seen.contains(&id(3)), "it has a ticket");
+
     let expected = m.state.sample(DiskId(1), [7; 32]).unwrap().unwrap();
     m.run(Command::MarkDirty(DiskId(1))).unwrap();
     assert!(!m.state.still_expects(DiskId(1), &expected).unwrap());
@@ -471,6 +508,7 @@ fn a_range_is_the_same_or_is_listed_and_is_not_judged_while_it_changes() {
         Ack::Quorum,
     );
     outcome.unwrap();
+
     let (low, high) = PgId(0).range(0);
     let whole = Range {
         pool: POOL,
@@ -488,6 +526,7 @@ fn a_range_is_the_same_or_is_listed_and_is_not_judged_while_it_changes() {
         };
         m.state.check_range(&claim).unwrap()
     };
+
     // The manifest block is a chunk too.
     let RangeVerdict::Chunks(all) = query(&m, &[], m.index) else {
         panic!()
@@ -501,6 +540,7 @@ fn a_range_is_the_same_or_is_listed_and_is_not_judged_while_it_changes() {
         query(&m, &all[1..], m.index),
         RangeVerdict::Chunks(all.clone())
     );
+
     assert_eq!(
         query(&m, &all, m.index - 1),
         RangeVerdict::NotNow,
@@ -511,6 +551,7 @@ fn a_range_is_the_same_or_is_listed_and_is_not_judged_while_it_changes() {
         RangeVerdict::NotNow,
         "that is yet to come"
     );
+
     m.run(Command::MarkUnverified(DiskId(1))).unwrap();
     assert_eq!(
         query(&m, &all, m.index),
@@ -531,9 +572,11 @@ fn grades_by_place_say_what_would_be_in_danger_without_it() {
         Ok(QueryReply::Grades(view)) => view,
         other => panic!("{other:?}"),
     };
+
     // Two chunks and the manifest block. One chunk is missing its piece on disk 1.
     let now = m.state.grades(&UnavailableDisks::new()).unwrap();
     assert_eq!((now.stable, now.warning), (2, 1));
+
     for of in [
         GradesOf::Pool(POOL),
         GradesOf::Group(POOL, PgId(0)),
@@ -548,18 +591,21 @@ fn grades_by_place_say_what_would_be_in_danger_without_it() {
         );
         assert!(view.lost.is_some());
     }
+
     let view = grades(&m, GradesOf::Disk(DiskId(1)));
     assert_eq!(
         (view.without.warning, view.without.danger),
         (3, 0),
         "it had nothing to lose of that chunk"
     );
+
     let view = grades(&m, GradesOf::File { id: file, first: 0 });
     assert_eq!(
         (view.now.stable, view.now.warning, view.chunks),
         (1, 1, 2),
         "the file's own chunks"
     );
+
     let missing = m.state.query(
         &Query::Grades(GradesOf::Disk(DiskId(99))),
         &UnavailableDisks::new(),

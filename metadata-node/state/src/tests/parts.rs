@@ -93,6 +93,7 @@ pub(crate) fn part(
         length,
         ..chunk(0, &[0, 1, 2])
     });
+
     let part = PartCommit {
         owner: user(),
         upload,
@@ -117,10 +118,12 @@ fn last(upload: UploadId, object: Option<&str>, numbers: &[u64]) -> (Command, Fi
     let ids: Vec<ChunkId> = numbers.iter().map(|&n| id(n)).collect();
     let size = u64::from(CHUNK) * ids.len() as u64;
     let manifest = Manifest::new(size, CHUNK, ids).unwrap();
+
     let full = numbers.len().saturating_sub(1) / FULL as usize;
     let rest = &numbers[full * FULL as usize..];
     let mut chunks: Vec<PromisedChunk> = rest.iter().map(|&n| chunk(n, &[0, 1, 2])).collect();
     chunks.extend(blocks(&manifest).pop());
+
     let file = FileCommit {
         upload,
         pool: POOL,
@@ -170,13 +173,16 @@ fn a_chunk_in_many_places_is_judged_counted_and_released_once() {
         let cost = cost(&mut m, &count, part);
         assert!(cost < 60, "{cost} operations for a part of one chunk");
     }
+
     let (commit, _) = last(upload(1), Some("x"), &numbers);
     let committing = cost(&mut m, &count, commit);
     assert!(committing < 60, "{committing} operations for the file");
     assert_eq!(references(&m, 7), numbers.len() as u64);
     m.recount();
+
     let removing = cost(&mut m, &count, remove("x"));
     assert!(removing < 60, "{removing} operations to let the file go");
+
     let lists = m.state.waiting_lists(u64::MAX).unwrap();
     let releasing = cost(&mut m, &count, Command::ReleaseLists(lists));
     assert!(releasing < 60, "{releasing} operations to release it");
@@ -192,6 +198,7 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
         let cost = cost(&mut m, &count, part);
         assert!(cost < 8 * FULL, "{cost} operations for a part");
     }
+
     let (commit, file) = last(upload(1), Some("x"), &numbers);
     let committing = cost(&mut m, &count, commit);
     assert!(
@@ -199,6 +206,7 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
         "{committing} operations for the file itself, which has 100 chunks of its own"
     );
     m.recount();
+
     for first in [
         0,
         5,
@@ -218,6 +226,7 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
         let expected: Vec<ChunkId> = (first..until).map(id).collect();
         assert_eq!(page.chunks, expected, "from {first} on");
     }
+
     let removing = cost(&mut m, &count, remove("x"));
     assert!(removing < 100, "{removing} operations to let it go");
     assert!(
@@ -229,6 +238,7 @@ fn no_entry_of_a_long_file_touches_more_than_a_part() {
             .is_err()
     );
     m.recount();
+
     let mut steps = 0;
     loop {
         let lists = m.state.waiting_lists(FULL).unwrap();
@@ -252,6 +262,7 @@ fn parts_that_wait_count_for_the_quota() {
         ..BucketChange::default()
     };
     m.run(Command::ChangeBucket { name: b(), change }).unwrap();
+
     let numbers: Vec<u64> = (0..2 * FULL + 1).collect();
     let sent = parts(upload(1), Some(&b()), &numbers);
     let over = Err(ErrorCode::QuotaExceeded);
@@ -262,15 +273,18 @@ fn parts_that_wait_count_for_the_quota() {
         code(m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize]))),
         over
     );
+
     // A repeated part counts once.
     m.run(sent[1].clone()).unwrap();
     m.recount();
+
     let (foreign, _) = last(upload(1), None, &numbers);
     assert_eq!(
         code(m.run(foreign)),
         Err(ErrorCode::BadRequest),
         "announced for a bucket, and meant for none"
     );
+
     let (commit, _) = last(upload(1), Some("x"), &numbers);
     m.run(commit).unwrap();
     assert_eq!(
@@ -278,10 +292,12 @@ fn parts_that_wait_count_for_the_quota() {
         (0, 2 * PART_BYTES + u64::from(CHUNK))
     );
     m.recount();
+
     m.run(remove("x")).unwrap();
     m.run(part(upload(2), 0, Some(b()), &numbers[..FULL as usize]))
         .unwrap();
     assert_eq!(bucket(&m).staged_bytes, PART_BYTES);
+
     m.run(Command::FenceUploads { before_ms: 10_001 }).unwrap();
     m.run(Command::DropParts(vec![(upload(2), POOL, 0)]))
         .unwrap();
@@ -300,6 +316,7 @@ fn staged_parts_are_not_charged_to_a_recreated_bucket() {
         let rules = BucketRules::default();
         Command::CreateBucket { name, pool, rules }
     };
+
     // Run the commands in separate entries, then in one entry, where both buckets have the same creation
     // time.
     for together in [false, true] {
@@ -323,6 +340,7 @@ fn staged_parts_are_not_charged_to_a_recreated_bucket() {
             by: None,
             command,
         });
+
         let answers = match together {
             true => m.apply(items.to_vec()),
             false => items
@@ -332,6 +350,7 @@ fn staged_parts_are_not_charged_to_a_recreated_bucket() {
         };
         assert!(answers.iter().all(Result::is_ok), "{answers:?}");
         m.recount();
+
         m.run(Command::FenceUploads { before_ms: 10_001 }).unwrap();
         m.run(Command::DropParts(vec![(upload(1), POOL, 0)]))
             .unwrap();
@@ -354,11 +373,14 @@ fn parts_of_a_file_that_is_there_are_released() {
         m.recount();
     }
     assert_eq!(references(&m, 1), 2);
+
     m.release_lists();
     m.recount();
     assert_eq!((references(&m, 1), references(&m, FULL + 1)), (1, 1));
+
     m.run(remove("x")).unwrap();
     assert_eq!(references(&m, 1), 1);
+
     m.run(remove("y")).unwrap();
     m.release_lists();
     m.recount();
@@ -376,6 +398,7 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
         }
         command
     };
+
     let bad = Err(ErrorCode::BadRequest);
     assert_eq!(code(m.run(sent(&|chunks| chunks[5].length -= 1))), bad);
     assert_eq!(
@@ -384,6 +407,7 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
         "the block of another order"
     );
     assert_eq!(code(m.run(sent(&|chunks| drop(chunks.pop())))), bad);
+
     let few = Err(ErrorCode::TooFewReceipts);
     assert_eq!(
         code(m.run(sent(&|chunks| chunks[5].promises.truncate(1)))),
@@ -394,6 +418,7 @@ fn a_part_is_of_one_chunk_size_and_has_its_block() {
         0,
         "refusals change nothing"
     );
+
     m.run(sent(&|_| ())).unwrap();
     m.recount();
 }
@@ -407,6 +432,7 @@ fn receipts_for_one_occurrence_cover_all_occurrences_of_a_chunk() {
         code(m.run(all([&[0], &[0, 1], &[]]))),
         Err(ErrorCode::TooFewReceipts)
     );
+
     m.run(all([&[], &[0, 1, 2], &[0]])).unwrap();
     assert_eq!(references(&m, 1), 3);
     m.recount();
@@ -423,6 +449,7 @@ fn references_go_past_four_billion() {
     };
     let changes = Changes::from([(keys::chunk(POOL, &id(1)), Some(codec::encode(&record)))]);
     m.state.store.apply(&changes).unwrap();
+
     m.commit(
         vec![chunk(1, &[]), chunk(1, &[]), chunk(2, &[0, 1, 2])],
         Ack::All,
@@ -441,12 +468,14 @@ fn part_staged_before_a_restore_must_be_resent() {
     let sent = parts(upload(1), None, &numbers);
     sent.iter()
         .for_each(|part| drop(m.run(part.clone()).unwrap()));
+
     m.state.begin_again(Membership::default()).unwrap();
     m.run(Command::BeginEpoch {
         epoch: 7,
         rows_from: ROWS_FROM,
     })
     .unwrap();
+
     let anew = |mut command: Command| {
         if let Command::CommitPart { chunks, .. } | Command::CommitFile { chunks, .. } =
             &mut command
@@ -457,6 +486,7 @@ fn part_staged_before_a_restore_must_be_resent() {
         }
         command
     };
+
     let (commit, _) = last(upload(1), None, &numbers);
     let Command::CommitPart { chunks, .. } = &sent[0] else {
         panic!("a part")
@@ -466,6 +496,7 @@ fn part_staged_before_a_restore_must_be_resent() {
         m.run(anew(commit.clone())),
         Ok(Response::NeedChunks(vec![block]))
     );
+
     m.run(anew(sent[0].clone())).unwrap();
     assert!(matches!(m.run(anew(commit)), Ok(Response::Committed(_))));
     m.release_lists();

@@ -24,6 +24,7 @@ fn file(state: &State, id: FileId) -> Option<Vec<ChunkId>> {
 fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     let old = Machine::new();
     let map = old.state.topology();
+
     // Chunk 1 is on every disk of its replica set. Chunk 2 is on one of them and on an unrelated disk. Chunk
     // 3 is on none.
     let mut holders: BTreeMap<(PoolId, ChunkId), Vec<DiskId>> = BTreeMap::new();
@@ -35,6 +36,7 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     for block in many.block_ids() {
         holders.insert((POOL, block), vec![DiskId(1), DiskId(2), DiskId(3)]);
     }
+
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.adopt_map(&map).unwrap();
     let found = |manifest: &Manifest| FoundFile {
@@ -50,6 +52,7 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
         index: map.version + 1,
         ahead_ms: 0,
     };
+
     let now = m.state.topology();
     assert_eq!(
         (&now.pools[&POOL].rows, &now.disks, &now.nodes),
@@ -57,17 +60,20 @@ fn files_come_back_with_what_is_there_and_tickets_for_what_is_not() {
     );
     assert_eq!(file(&m.state, many.id()), Some(many.chunks().to_vec()));
     assert_eq!(file(&m.state, one.id()), Some(vec![id(9)]));
+
     use PieceState::{Live, Missing};
     assert_eq!(m.states(id(1)), [Live; 3]);
     assert_eq!(m.states(id(2)), [Missing, Live, Missing]);
     assert_eq!(m.states(id(3)), [Missing; 3]);
     assert_eq!(m.tickets(), 5);
+
     let mut auditor = Auditor::default();
     m.pairs()
         .iter()
         .for_each(|(key, value)| auditor.take(key, value).unwrap());
     let audit = auditor.finish();
     assert_eq!((audit.files, audit.chunks, audit.troubles), (2, 5, vec![]));
+
     // Chunk 1 can be read as a single-chunk file while it exists. That file holds no reference.
     let alone = file_of_one_chunk(id(1), CHUNK).unwrap();
     assert_eq!(file(&m.state, alone), Some(vec![id(1)]));
@@ -85,11 +91,13 @@ fn a_commit_must_bring_the_blocks_of_its_manifest() {
     else {
         panic!()
     };
+
     let without = Command::CommitFile {
         file: file.clone(),
         chunks: chunks[..1].to_vec(),
     };
     assert_eq!(code(m.run(without)), Err(ErrorCode::BadRequest));
+
     let other = vec![chunks[0].clone(), chunk(7, &[0, 1, 2])];
     assert_eq!(
         code(m.run(Command::CommitFile {
@@ -98,6 +106,7 @@ fn a_commit_must_bring_the_blocks_of_its_manifest() {
         })),
         Err(ErrorCode::BadRequest)
     );
+
     let mut poor = chunks.clone();
     poor[1].promises.truncate(1);
     assert_eq!(
@@ -107,6 +116,7 @@ fn a_commit_must_bring_the_blocks_of_its_manifest() {
         })),
         Err(ErrorCode::TooFewReceipts)
     );
+
     m.run(Command::CommitFile {
         file,
         chunks: chunks.clone(),

@@ -94,6 +94,7 @@ impl SimDisk {
         {
             return None;
         }
+
         let committed = before.is_some_and(|b| b.committed);
         let held_until_ms = before.map_or(0, |b| b.held_until_ms).max(started_ms);
         self.pieces.insert(
@@ -156,10 +157,12 @@ impl Sim {
         let scheme: Scheme = ["2x", "3x", "rs:2+1", "rs:2+2"][rng.roll(4) as usize]
             .parse()
             .unwrap();
+
         let nodes = scheme.width() as u64 + 1 + rng.roll(3);
         for i in 5..=nodes {
             m.register(i as u8, i as u8).unwrap();
         }
+
         let topology = m.state.topology();
         let candidates: Vec<Candidate> = topology
             .disks
@@ -179,6 +182,7 @@ impl Sim {
             based_on,
         })
         .unwrap();
+
         let name = "s".parse().unwrap();
         let pool = "sim".parse().unwrap();
         m.run(Command::CreateBucket {
@@ -187,6 +191,7 @@ impl Sim {
             rules: BucketRules::default(),
         })
         .unwrap();
+
         let disk = |i: u32| {
             (
                 DiskId(i),
@@ -199,6 +204,7 @@ impl Sim {
             )
         };
         let disks = (1..=topology.disks.len() as u32).map(disk).collect();
+
         Self {
             seed,
             m,
@@ -252,12 +258,14 @@ impl Sim {
         };
         self.next = self.next.max(n + 1);
         let chunk = id(n);
+
         let topology = match &self.old {
             Some(old) if self.rng.one_in(2) => old.clone(),
             _ => self.m.state.topology(),
         };
         let (_, row) = topology.row_of(SIM, &chunk).unwrap();
         let upload = UploadId::new(self.m.index, [self.rng.roll(256) as u8; 10]);
+
         let mut promises = Vec::new();
         let row_version = row.version;
         for (slot, &disk) in row.slots.iter().enumerate() {
@@ -266,6 +274,7 @@ impl Sim {
                 promises.extend(there.take((chunk, upload), slot as u8, disk, row.version));
             }
         }
+
         let digests = if self.scheme.is_striped() {
             (0..row.slots.len())
                 .map(|slot| [slot as u8 + 1; 32])
@@ -292,6 +301,7 @@ impl Sim {
         file.pool = SIM;
         file.upload = upload;
         file.object = Some(("s".parse().unwrap(), format!("n{n}").parse().unwrap()));
+
         // Upload the manifest block as another chunk, reusing the same digests.
         let block = chunks[1].id;
         let mut promises = Vec::new();
@@ -309,6 +319,7 @@ impl Sim {
             digests,
             promises,
         };
+
         let commit = Command::CommitFile { file, chunks };
         self.send(commit.clone());
         self.replays.seen.push((n, commit));
@@ -325,10 +336,12 @@ impl Sim {
             self.walk(disk, epoch);
             return;
         };
+
         there.feed = position;
         let mut removed = Vec::new();
         let mut absent = Vec::new();
         let mut fenced = false;
+
         for item in items {
             match item {
                 FeedItem::Committed { chunk, counted } if chunk.pool == SIM => {
@@ -365,6 +378,7 @@ impl Sim {
                 _ => {}
             }
         }
+
         if !absent.is_empty() {
             self.m
                 .run(Command::ReportBad {
@@ -376,6 +390,7 @@ impl Sim {
         if fenced {
             self.sweep(disk, |piece| !piece.committed);
         }
+
         // Every chunk that the disk dropped must still have enough pieces elsewhere.
         for chunk in removed.iter().filter(|c| self.committed.contains(c)) {
             let left = self.existing(chunk);
@@ -427,6 +442,7 @@ impl Sim {
         if self.has(disk, chunk, slot) {
             return true;
         }
+
         let topology = self.m.state.topology();
         let (_, row) = topology.row_of(SIM, chunk).unwrap();
         let there = |(s, d): &(u8, DiskId)| self.disks[d].alive && self.has(*d, chunk, *s);
@@ -445,6 +461,7 @@ impl Sim {
             return;
         }
         self.follow(disk);
+
         // Exclude groups that failed, and groups that have been listed twice.
         let mut exclude = BTreeSet::new();
         let mut seen = BTreeSet::new();
@@ -470,6 +487,7 @@ impl Sim {
         let mut after = None;
         let mut begun = None;
         let mut failed = BTreeSet::new();
+
         loop {
             let known: Vec<(PoolId, PgId)> = begun
                 .as_ref()
@@ -496,6 +514,7 @@ impl Sim {
             };
             let (first, _, _) = begun.get_or_insert((as_of, groups, dirty));
             let first = *first;
+
             let mut got = Vec::new();
             for piece in pieces {
                 let group = self.m.state.topology().row_of(SIM, &piece.chunk).unwrap().0;
@@ -507,6 +526,7 @@ impl Sim {
                     failed.insert(group);
                     continue;
                 }
+
                 let there = self.disks.get_mut(&disk).unwrap();
                 let held_until_ms = there
                     .pieces
@@ -523,6 +543,7 @@ impl Sim {
                         held_until_ms,
                     },
                 );
+
                 let digest = piece
                     .digests
                     .get(usize::from(piece.slot))
@@ -535,6 +556,7 @@ impl Sim {
                     digest,
                 });
             }
+
             if self.rng.one_in(8) {
                 return None;
             }
@@ -572,6 +594,8 @@ impl Sim {
             .unwrap();
     }
 
+    /// Runs the repair planner and applies its moves, or sometimes delays them if `may_be_late` is
+    /// set. Returns whether any move was planned.
     fn plan(&mut self, may_be_late: bool) -> bool {
         let topology = self.m.state.topology();
         let fact = |(id, d): (&DiskId, &SimDisk)| {
@@ -609,6 +633,7 @@ impl Sim {
                 },
             )
         };
+
         let mut groups = self.m.state.group_facts(&self.silent());
         groups.retain(|g| g.key.0 == SIM);
         let snapshot = Snapshot {
@@ -617,6 +642,7 @@ impl Sim {
             zones: topology.zone_count(),
             now_ms: self.m.index,
         };
+
         // Repair halts take effect only some of the time. During the final healing, an operator always
         // overrides them.
         let policy = Policy {
@@ -637,6 +663,7 @@ impl Sim {
             plan.halted.is_none() || plan.moves.is_empty(),
             "a halt that moves slots"
         );
+
         let lost = plan
             .moves
             .iter()
@@ -701,6 +728,7 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
         |name: &str, default: u64| std::env::var(name).map_or(default, |n| n.parse().unwrap());
     let count = number("WMALL_HISTORIES", 3_000);
     let from = number("WMALL_FROM", 0);
+
     let one = |seed: u64| {
         let mut sim = Sim::new(seed);
         for _ in 0..80 {
@@ -725,6 +753,7 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
             sim.replays.expired,
         ]
     };
+
     let add = |a: [u64; 14], b: [u64; 14]| std::array::from_fn(|i| a[i] + b[i]);
     let half = |half: u64| {
         (from..from + count)
@@ -739,6 +768,7 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
             .into_iter()
             .fold([0; 14], add)
     });
+
     let words = [
         "moves",
         "joins",
@@ -755,6 +785,7 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
         "restores",
         "requests whose answers were forgotten",
     ];
+    // Each kind of event must occur often enough for the histories to test it.
     let tenth = count / 10;
     let floors = [
         count,
@@ -772,6 +803,7 @@ fn histories_of_moves_never_count_what_is_not_there_and_heal() {
         tenth / 2,
         tenth,
     ];
+
     println!("{count} histories: {sums:?} {words:?}");
     for ((sum, word), floor) in sums.iter().zip(words).zip(floors) {
         assert!(*sum > floor, "only {sum} {word} in {count} histories");

@@ -55,6 +55,7 @@ fn commit(m: &mut Machine, chunk: PromisedChunk, ack: Ack) -> Result<Response, R
         panic!()
     };
     file.pool = RS;
+
     let mut block = shard_chunk(1000, &[0, 1, 2]);
     block.id = chunks[1].id;
     block.length = chunks[1].length;
@@ -100,6 +101,7 @@ fn a_quorum_is_one_more_than_the_data_and_the_rest_becomes_tickets_with_digests(
         few,
         "width 3 has a quorum of 3"
     );
+
     assert_eq!(
         code(commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::Quorum)),
         Ok(())
@@ -108,12 +110,14 @@ fn a_quorum_is_one_more_than_the_data_and_the_rest_becomes_tickets_with_digests(
         m.state.digests(RS, &id(1)).unwrap(),
         shard_chunk(1, &[]).digests
     );
+
     m.run(Command::ReportBad {
         disk: DiskId(3),
         chunks: vec![(RS, id(1))],
     })
     .unwrap();
     assert_eq!(listed(&m, 3), [(1, shard_chunk(1, &[]).digests)]);
+
     close(&mut m, 3, id(1), digest(1, 2));
     assert_eq!(m.tickets(), 1, "another slot's piece closes no ticket");
     close(&mut m, 3, id(1), digest(1, 1));
@@ -136,6 +140,7 @@ fn digests_are_bound_by_the_first_commit() {
         Err(ErrorCode::BadRequest),
         "not where there are copies"
     );
+
     commit(&mut m, shard_chunk(1, &[0, 1, 2]), Ack::All).unwrap();
     let mut other = shard_chunk(1, &[0, 1, 2]);
     other.digests[2][0] ^= 1;
@@ -157,8 +162,10 @@ fn digests_go_with_their_chunk_and_a_recount_finds_those_that_did_not() {
         kept.for_each(|(key, value)| auditor.take(key, value).unwrap());
         auditor.finish().troubles
     };
+
     assert_eq!(audit(&m, b""), Vec::<String>::new());
     assert_eq!(audit(&m, &keys::digests(RS, &id(1))).len(), 1);
+
     let Command::CommitFile { file, .. } = file(vec![shard_chunk(1, &[])], Ack::All) else {
         panic!()
     };
@@ -167,6 +174,7 @@ fn digests_go_with_their_chunk_and_a_recount_finds_those_that_did_not() {
         purge: true,
     }))
     .unwrap();
+
     let at = m.index;
     let condemned = |chunk| crate::command::CondemnedChunk {
         pool: RS,
@@ -183,6 +191,7 @@ fn digests_go_with_their_chunk_and_a_recount_finds_those_that_did_not() {
         chunks.into_iter().map(|c| condemned(ChunkId(c))).collect(),
     ))
     .unwrap();
+
     assert!(
         m.pairs().keys().all(|key| key[0] != b's'),
         "nothing of them is left"
@@ -212,6 +221,7 @@ fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
     ]
     .into_iter()
     .collect();
+
     let state = State::open(Box::new(MemoryStore::default())).unwrap();
     state.adopt_map(&map).unwrap();
     state
@@ -222,6 +232,7 @@ fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
         index: map.version + 1,
         ahead_ms: 0,
     };
+
     assert_eq!(
         listed(&m, 3),
         [(
@@ -233,6 +244,7 @@ fn digest_unknown_after_a_rebuild_is_learned_from_backfill() {
             ]
         )]
     );
+
     close(&mut m, 3, id(1), digest(1, 1));
     assert_eq!(
         (m.tickets(), m.state.digests(RS, &id(1)).unwrap()),
@@ -257,6 +269,7 @@ fn a_doubted_shard_is_bad_only_if_another_one_was_committed() {
         digest,
     };
     let contradicts = |piece| m.state.contradicts(&piece).unwrap();
+
     assert!(
         !contradicts(doubted(1, 1, digest(1, 1))),
         "whatever a caller says of it"
@@ -303,8 +316,10 @@ fn bad_piece_events_are_limited_to_one_per_minute() {
             .collect::<Vec<_>>(),
         other => panic!("{other:?}"),
     };
+
     (1..=5).for_each(|n| report(&mut m, n));
     assert_eq!(told(&m), [1], "the first at once");
+
     m.index += 60_000;
     report(&mut m, 6);
     assert_eq!(told(&m), [1, 5], "and the rest together");

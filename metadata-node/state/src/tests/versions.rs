@@ -78,7 +78,8 @@ impl Machine {
         ))
     }
 
-    /// Lists all versions in pages, and passes each to `visit` before the next page is read.
+    /// Lists all versions page by page, and passes each entry to `visit` before the next page is
+    /// read.
     pub(super) fn walk(
         &mut self,
         delimiter: &str,
@@ -102,6 +103,7 @@ impl Machine {
             else {
                 panic!()
             };
+
             page.iter().for_each(|entry| visit(self, entry));
             all.extend(page);
             assert!(all.len() < 100, "the listing does not end");
@@ -154,6 +156,7 @@ fn run_history(steps: &[(i32, usize, u64)], limit: u32) {
 fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
     let mut model = BTreeMap::<&str, Vec<(VersionId, Option<FileId>)>>::new();
     let mut state = Versioning::Off;
+
     for &(step, name, choice) in steps {
         let name = ["a", "a/b", "a/c"][name];
         let stack = model.entry(name).or_default();
@@ -183,11 +186,13 @@ fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
                 m.collect();
             }
         }
+
         if let Some(version) = added {
             assert_eq!(version.0 != VersionId::Null, state.is_enabled());
             stack.retain(|(id, _)| state.is_enabled() || *id != VersionId::Null);
             stack.insert(0, version);
         }
+
         let expected = model.iter().flat_map(|(name, stack)| {
             stack
                 .iter()
@@ -208,6 +213,7 @@ fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
         });
         assert_eq!(Vec::from_iter(listed), Vec::from_iter(expected));
     }
+
     m.recount();
     let has_directory = model
         .iter()
@@ -216,6 +222,7 @@ fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
         m.walk("/", limit, |_, _| {}).len(),
         model.get("a").map_or(0, Vec::len) + usize::from(has_directory)
     );
+
     if steps.len().is_multiple_of(2) {
         let prune = |m: &mut Machine, entry: &VersionEntry| {
             if !entry.is_latest {
@@ -227,10 +234,12 @@ fn run_history_on(mut m: Machine, steps: &[(i32, usize, u64)], limit: u32) {
             model.values().flatten().count()
         );
     }
+
     m.walk("", limit, |m, entry| {
         _ = m.id_from(change(entry.name.as_str(), Some(entry.version), DELETE))
     });
     assert_eq!(m.walk("", limit, |_, _| {}), []);
+
     m.run(Command::RemoveBucket {
         name: b(),
         purge: true,
@@ -262,6 +271,7 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
     let id @ VersionId::Number(number) = m.put_version("x", 1) else {
         panic!()
     };
+
     assert_eq!(code(m.run(remove("x", true))), Err(ErrorCode::Locked));
     let marker = m.id_from(change("x", None, DELETE));
     for (command, expected) in [
@@ -298,6 +308,7 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
     ] {
         assert_eq!(code(m.run(command)), Err(expected));
     }
+
     m.run(Command::Configure(
         b(),
         Setting::Lifecycle(vec![
@@ -307,15 +318,18 @@ fn no_command_deletes_a_version_in_compliance_mode_early() {
     ))
     .unwrap();
     assert_eq!(m.ids_after_rules(1000), [marker, id]);
+
     m.run(Command::ExpireObjects(
         b(),
         vec![("x".parse().unwrap(), crate::command::Item::Numbered(number))],
     ))
     .unwrap();
     m.collect();
+
     m.run(change("x", Some(id), VersionChange::Hold(true)))
         .unwrap();
     assert_eq!(m.ids_after_rules(10_000), [marker, id]);
+
     m.run(change("x", Some(id), VersionChange::Hold(false)))
         .unwrap();
     assert_eq!(m.ids_after_rules(0), [marker]);
@@ -332,11 +346,13 @@ fn a_noncurrent_version_ages_from_its_replacement() {
         Setting::Lifecycle(vec![expire_noncurrent(1)]),
     ))
     .unwrap();
+
     let first = m.put_version("x", 1);
     m.wait(1000);
     let [second, third] = [2, 3].map(|content| m.put_version("x", content));
     assert_eq!(m.ids_after_rules(0), [third, second, first]);
     assert_eq!(m.ids_after_rules(100), [third, second]);
+
     let mistake = m.put_version("x", 4);
     m.id_from(change("x", Some(mistake), DELETE));
     m.run(remove("x", false)).unwrap();
@@ -362,6 +378,7 @@ fn each_condition_of_a_rule_spares_an_object() {
         from_ms: Some(1),
         ..Default::default()
     };
+
     for (filter, left) in [
         (all.clone(), 0),
         (
@@ -409,6 +426,7 @@ fn each_condition_of_a_rule_spares_an_object() {
             Setting::Lifecycle(vec![rule(Action::Expire, 1, filter.clone())]),
         ))
         .unwrap();
+
         assert_eq!(m.ids_after_rules(10).len(), left, "{filter:?}");
     }
 }
@@ -429,6 +447,7 @@ fn a_rule_aborts_old_uploads_and_leaves_objects() {
         Setting::Lifecycle(vec![rule(Action::AbortUploads, 100, Default::default())]),
     ))
     .unwrap();
+
     for (wait_ms, is_open) in [(0, true), (100, false)] {
         assert_eq!(m.ids_after_rules(wait_ms).len(), 1);
         assert_eq!(m.pairs().keys().any(|key| key[0] == b'N'), is_open);

@@ -33,6 +33,7 @@ impl Sim {
         if self.disks[&disk].dead || left < self.scheme.width() || !bears {
             return;
         }
+
         let now = self.m.index;
         let there = self.disks.get_mut(&disk).unwrap();
         there.dead = true;
@@ -52,14 +53,17 @@ impl Sim {
         if there.dead {
             return;
         }
+
         self.harm += 1;
         there.life = there.life.wrapping_add(20);
         self.damaged.extend(there.pieces.keys());
         there.pieces.clear();
         there.alive = true;
+
         let life = there.life;
         let n = disk.0 as u8;
         self.m.register(n, life).unwrap();
+
         let index = self.m.index;
         let epoch = self.replays.epoch;
         let there = self.disks.get_mut(&disk).unwrap();

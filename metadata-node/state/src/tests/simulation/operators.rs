@@ -58,10 +58,12 @@ impl Sim {
         if moves.is_empty() {
             return;
         }
+
         let before = self.m.state.topology();
         // A move planned against an outdated replica set must have no effect.
         let _ = self.m.run(Command::MoveSlots(moves.clone()));
         let after = self.m.state.topology();
+
         let row = |topology: &Topology, pg: PgId| topology.pools[&SIM].rows[pg.0 as usize].clone();
         for planned in &moves {
             let then = row(&before, planned.group.1);
@@ -78,7 +80,8 @@ impl Sim {
         }
     }
 
-    /// Starts a drain or replace job on a disk. If it already has a job, pauses, resumes or cancels that.
+    /// Starts a drain or replace job on a disk. If the disk already has a job, pauses, resumes or
+    /// cancels that job.
     pub(crate) fn operate(&mut self, disk: DiskId) {
         let disks: Vec<DiskId> = self.disks.keys().copied().collect();
         let successor = disks[self.rng.roll(disks.len() as u64) as usize];
@@ -88,6 +91,7 @@ impl Sim {
         } else {
             JobKind::Drain
         };
+
         let active = self
             .m
             .state
@@ -115,8 +119,10 @@ impl Sim {
                 }
             }
         };
+
         // This may fail, since the successor may be part of another job.
         let _ = self.m.run(Command::Operate(operate));
+
         let ended: Vec<u64> = self.m.state.jobs().iter().map(|j| j.number).collect();
         self.m
             .run(Command::Operate(Operate::EndJobs(ended)))

@@ -20,10 +20,12 @@ impl Sim {
         let all = slots_where(&|_| true);
         let needed = self.scheme.needed();
         let width = self.scheme.width();
+
         let zone = |disk: &DiskId| &topology.nodes[&topology.disks[disk].node].zone;
         let zones = topology.disks.keys().map(zone).collect::<BTreeSet<_>>();
         let most =
             |z| row.slots.iter().filter(|d| zone(d) == z).count() <= width.div_ceil(zones.len());
+
         match live {
             _ if live < needed && all < needed => Grade::Lost,
             _ if live < needed => Grade::Unavailable,
@@ -39,6 +41,7 @@ impl Sim {
         if !self.rng.one_in(3) {
             return;
         }
+
         let now = self.m.state.topology();
         match self.m.state.map_changes(self.follower.version) {
             Some(changes) => {
@@ -66,6 +69,7 @@ impl Sim {
     /// Checks the invariants that must hold after every step, above all that every piece that counts exists.
     pub(crate) fn check(&mut self, seed: u64) {
         self.follow_the_map(seed);
+
         let silent = self.silent();
         let mut sum = GradeCounts::default();
         for chunk in &self.committed {
@@ -75,6 +79,7 @@ impl Sim {
                 panic!("seed {seed}: a committed chunk is not known")
             };
             let view = views.iter().find(|v| v.pool == SIM).unwrap();
+
             for piece in view.pieces.iter().filter(|p| p.state == PieceState::Live) {
                 let believed = !silent.contains(&piece.disk);
                 assert!(
@@ -91,6 +96,7 @@ impl Sim {
                     piece.disk
                 );
             }
+
             // After a restore the pieces are unverified, so a lost chunk may be graded as merely unavailable.
             let worst = if self.replays.restores > 0 {
                 Grade::Unavailable
@@ -105,11 +111,13 @@ impl Sim {
             );
             sum.add(view.grade, 1);
         }
+
         assert_eq!(
             self.m.state.grades(&silent).unwrap(),
             sum,
             "seed {seed}: the tally and its parts"
         );
+
         for row in &self.m.state.topology().pools[&SIM].rows {
             let disks: BTreeSet<DiskId> = row.slots.iter().copied().collect();
             assert_eq!(
@@ -125,6 +133,7 @@ impl Sim {
     pub(crate) fn heal(&mut self, seed: u64) {
         self.apply_late_moves();
         self.allow_deletion();
+
         let all: Vec<DiskId> = self.disks.keys().copied().collect();
         for &disk in &all {
             if self.m.state.topology().disks[&disk]
@@ -145,6 +154,7 @@ impl Sim {
                 disks: all.clone(),
             }))
             .unwrap();
+
         for round in 0.. {
             // The commit feed may show a disk that it is missing a piece.
             all.iter().for_each(|&disk| self.follow(disk));
@@ -155,6 +165,7 @@ impl Sim {
             let busy = self.plan(false) | works;
             all.iter().for_each(|&disk| self.fill(disk));
             self.check(seed);
+
             let gone = self
                 .committed
                 .iter()
@@ -164,6 +175,7 @@ impl Sim {
             }
             assert!(round < 300, "seed {seed}: it does not come to rest");
         }
+
         all.iter().for_each(|&disk| self.follow(disk));
         let grades = self.m.state.grades(&self.silent()).unwrap();
         let gone = self
@@ -176,6 +188,7 @@ impl Sim {
             assert!(self.harm > 0, "seed {seed}: lost without a wipe or rot");
             return;
         }
+
         let topology = self.m.state.topology();
         let as_good = if self.can_keep_the_zone_rule() {
             grades.stable
@@ -183,12 +196,14 @@ impl Sim {
             grades.stable + grades.warning
         };
         assert_eq!(grades.total(), as_good, "seed {seed}: {grades:?}");
+
         for row in &topology.pools[&SIM].rows {
             assert!(
                 row.slots.iter().all(|d| !self.disks[d].dead),
                 "seed {seed}: a slot on a dead disk"
             );
         }
+
         for (disk, there) in &self.disks {
             for (chunk, piece) in &there.pieces {
                 let (_, row) = topology.row_of(SIM, chunk).unwrap();
@@ -214,6 +229,7 @@ impl Sim {
                 .or_default();
             *of_zone += usize::from(!disk.dead);
         }
+
         let width = self.scheme.width();
         let count = zones.len();
         zones

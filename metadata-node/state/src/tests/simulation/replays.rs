@@ -49,6 +49,7 @@ impl Sim {
             panic!("no commit")
         };
         let ids: Vec<ChunkId> = chunks.iter().map(|c| c.id).collect();
+
         let number = (self.replays.accepted + self.replays.refused + self.m.index).to_be_bytes();
         let random = std::array::from_fn(|at| number.get(at).copied().unwrap_or(0));
         let request = RequestId::new(self.m.index + self.m.ahead_ms, random);
@@ -57,9 +58,11 @@ impl Sim {
             by: None,
             command: commit,
         };
+
         let answer = self.m.apply(vec![envelope.clone()]).remove(0);
         let taken = matches!(answer, Ok(Response::Committed(_)));
         self.replays.sent.push((envelope, answer));
+
         if taken {
             for chunk in ids.iter().filter(|chunk| !self.damaged.contains(chunk)) {
                 let there = self.existing(chunk);
@@ -81,12 +84,14 @@ impl Sim {
         if self.replays.sent.is_empty() {
             return;
         }
+
         self.m.state.write().answers.set_bounds(600, 0);
         let at = self.rng.roll(self.replays.sent.len() as u64) as usize;
         let (envelope, told) = self.replays.sent[at].clone();
         if told.as_ref().is_err_and(|error| error.code.is_transient()) {
             return;
         }
+
         let books = |m: &Machine| {
             (
                 m.state.counters().1.files,
@@ -94,6 +99,7 @@ impl Sim {
                 m.state.topology(),
             )
         };
+
         let before = books(&self.m);
         let answer = self.m.apply(vec![envelope]).remove(0);
         if answer != told {
@@ -116,6 +122,7 @@ impl Sim {
         if self.rng.one_in(3) {
             return self.retry();
         }
+
         let (_, mut commit) = self.replays.seen[self.rng.roll(count) as usize].clone();
         if self.rng.one_in(3)
             && let Command::CommitFile { chunks, .. } = &mut commit
@@ -125,6 +132,7 @@ impl Sim {
                 c.digests = vec![];
             });
         }
+
         let taken = self.send(commit);
         self.replays.accepted += u64::from(taken);
         self.replays.refused += u64::from(!taken);
@@ -149,6 +157,7 @@ impl Sim {
     pub(crate) fn delete_condemned(&mut self) {
         let condemned = self.m.state.condemned(self.m.index, 100).unwrap();
         self.m.run(Command::DeleteChunks(condemned)).unwrap();
+
         let before = self.committed.len();
         let state = &self.m.state;
         self.committed
@@ -171,6 +180,7 @@ impl Sim {
             .collect();
         let known = self.m.state.pieces_known(disk, &chunks).unwrap();
         there.fenced_before_ms = there.fenced_before_ms.max(known.fenced_before_ms);
+
         for asked in chunks {
             if known.committed.contains(&asked) {
                 there
@@ -201,11 +211,13 @@ impl Sim {
                 Some((self.m.pairs().into_iter().collect(), self.committed.clone()));
             return;
         }
+
         let (pairs, committed) = self.replays.saved.clone().unwrap();
         self.m.state.load(pairs.into_iter().map(Ok)).unwrap();
         self.m.state.begin_again(Membership::default()).unwrap();
         self.replays.epoch += 2;
         self.replays.restores += 1;
+
         // Pieces deleted since the snapshot are gone, and chunks committed since are unknown.
         self.harm += 1;
         self.committed = committed;
@@ -218,11 +230,13 @@ impl Sim {
         self.replays.sent.clear();
         // A data node discards the cluster map of an earlier metadata incarnation.
         self.follower = Topology::empty();
+
         let epoch = self.replays.epoch;
         let rows_from = self.m.index << 16;
         self.m
             .run(Command::BeginEpoch { epoch, rows_from })
             .unwrap();
+
         let lives: Vec<(u8, u8)> = self
             .disks
             .iter()
@@ -231,6 +245,7 @@ impl Sim {
         lives
             .into_iter()
             .for_each(|(n, life)| drop(self.m.register(n, life).unwrap()));
+
         if self.rng.one_in(2) {
             self.allow_deletion();
         }
