@@ -45,6 +45,7 @@ pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
         .filter(|&i| disks[i].file_system.is_some())
         .collect();
     order.sort_by_key(|&i| (disks[i].file_system.map(|(device, _)| device), wants(i)));
+
     for file_system in order.chunk_by(|&a, &b| device(disks, a) == device(disks, b)) {
         let free = file_system
             .iter()
@@ -52,6 +53,7 @@ pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
             .map(|(_, free)| free)
             .min();
         let mut left = free.unwrap_or(0).saturating_sub(kept);
+
         // Start with the disk that needs least, so that the others can share what it leaves.
         for (n, &i) in file_system.iter().enumerate() {
             let share = wants(i).min(left / (file_system.len() - n) as u64);
@@ -61,6 +63,7 @@ pub(crate) fn capacities(disks: &[Measured], kept: u64) -> Vec<u64> {
                 .min(disks[i].has_bytes.saturating_add(share));
         }
     }
+
     capacities
 }
 
@@ -110,6 +113,7 @@ mod tests {
             disk(1000, 50, (7, 100)),
         ];
         assert_eq!(capacities(&three, 10), [40, 10, 90]);
+
         let mixed = [
             disk(1000, 0, (7, 100)),
             disk(1000, 0, (8, 50)),

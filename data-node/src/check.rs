@@ -14,7 +14,7 @@ use crate::topology_file;
 
 /// Checks the files and addresses that the configuration names. Returns whether every disk is formatted.
 ///
-/// The node may be running, so locks and ports that are in use are no error.
+/// The node may be running, so a lock or port that is in use is not an error.
 pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     let raw = &config.raw;
     load_identity(config)?;
@@ -22,12 +22,14 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     listeners::check([("ops.listen", raw.ops.as_ref().map(|ops| ops.listen))])?;
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
     check_limit(raise_limit(), raw.disks.iter().map(open_files).sum())?;
+
     let known = KnownFolders::load(&raw.identity_dir).ok();
     let has_lost_all = known.as_ref().is_some_and(|known| !known.is_empty())
         && raw
             .disks
             .iter()
             .all(|disk| Superblock::load(&disk.path).is_err());
+
     let mut is_formatted = true;
     for disk in &raw.disks {
         match (
@@ -45,6 +47,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
             (loaded, _) => _ = loaded?,
         }
     }
+
     Ok(is_formatted)
 }
 
@@ -59,6 +62,7 @@ pub fn is_format_1(disk: &Path) -> bool {
             .ok()?;
         wmall_journal::segment_version(&start)
     };
+
     let mut versions = fs::read_dir(disk.join("segments"))
         .into_iter()
         .flatten()
@@ -67,6 +71,7 @@ pub fn is_format_1(disk: &Path) -> bool {
     if versions.peek().is_none() {
         return topology_file::is_format_1(disk);
     }
+
     // One damaged header must not make a current disk look old.
     versions.all(|version| version == 1)
 }

@@ -113,6 +113,7 @@ impl Config {
             .iter_mut()
             .for_each(|disk| config::beside(path, &mut disk.path));
         raw.ops.iter_mut().for_each(|ops| ops.beside(path));
+
         raw.validate().map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why,
@@ -164,6 +165,7 @@ impl RawConfig {
         if self.metadata.is_empty() {
             return Err("`metadata` is empty; list at least one metadata node".into());
         }
+
         let address = self.address();
         if !address.can_be_dialled() {
             return Err(format!(
@@ -171,6 +173,7 @@ impl RawConfig {
                  should use"
             ));
         }
+
         if self.disks.is_empty() {
             return Err("`disks` is empty; a data node needs at least one disk".into());
         }
@@ -184,6 +187,7 @@ impl RawConfig {
                     "disk {name} has `max_bytes` {bytes}; the minimum is {least}"
                 ));
             }
+
             if !is_weight(disk.weight) {
                 let name = &disk.name;
                 let weight = disk.weight;
@@ -192,6 +196,7 @@ impl RawConfig {
                      disk, use `wmall disk drain`"
                 ));
             }
+
             let twin = self.disks[..i]
                 .iter()
                 .find(|d| d.name == disk.name || d.path == disk.path);
@@ -202,6 +207,7 @@ impl RawConfig {
                 ));
             }
         }
+
         Ok(Config { raw: self })
     }
 }

@@ -23,6 +23,7 @@ pub(crate) struct BadPiece {
 pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<BadPiece>) {
     while let Some(BadPiece { disk, key, doubted }) = bad.recv().await {
         let Some(id) = disk.id() else { continue };
+
         if doubted.is_none() {
             let store = disk.clone();
             let looked = wmall_tasks::blocking(move || store.discard_if_bad(&key)).await;
@@ -36,6 +37,7 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
                 continue;
             }
         }
+
         let chunks = if doubted.is_none() {
             vec![(key.pool, key.chunk)]
         } else {
@@ -47,6 +49,7 @@ pub(crate) async fn report_bad(metadata: Arc<Members>, mut bad: mpsc::Receiver<B
             chunks,
             doubted,
         };
+
         if let Err(error) = metadata.call(&report.into()).await {
             tracing::warn!(
                 name: "a_bad_piece_could_not_be_reported_its_next_reader_will",

@@ -109,6 +109,7 @@ mod tests {
         let at = |ms| traffic.start + Duration::from_millis(ms);
         let took = Duration::from_millis(10);
         assert_eq!(traffic.rest(took, at(5)), Duration::ZERO);
+
         traffic.record(at(1000));
         traffic.record(at(400));
         assert_eq!(traffic.rest(took, at(1100)), 3 * took);
@@ -121,12 +122,14 @@ mod tests {
             (traffic.fetches(4, at(1100)), traffic.fetches(4, at(1200))),
             (1, 4)
         );
+
         let step = |ms, far| traffic.step(at(ms), Duration::from_micros(far));
         assert_eq!(
             [step(1100, 300), step(1100, 12_000), step(1100, 90_000)],
             [64 << 10, 256 << 10, 1 << 20]
         );
         assert_eq!(step(1200, 300), u32::MAX);
+
         assert!(!traffic.is_filling(at(1100)), "clients fill nothing");
         traffic.record_fetched(at(1000));
         assert_eq!(

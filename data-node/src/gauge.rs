@@ -59,6 +59,7 @@ pub(crate) async fn measure(gauges: &mut [Gauge], disks: &[Arc<DiskStore>]) {
             begun.push(gauge);
         }
     }
+
     let all = async {
         for gauge in begun {
             gauge.end().await;
@@ -78,6 +79,7 @@ mod tests {
     async fn a_disk_that_hangs_keeps_one_thread_and_what_was_known_of_it() {
         let mut gauge = Gauge::default();
         assert_eq!(gauge.known(), OnFileSystem::default());
+
         let first = OnFileSystem {
             ballast_bytes: 7,
             file_system: Some((1, 500)),
@@ -85,10 +87,12 @@ mod tests {
         assert!(gauge.begin(move || first));
         gauge.end().await;
         assert_eq!(gauge.known(), first);
+
         let (answer, hung) = mpsc::channel::<OnFileSystem>();
         assert!(gauge.begin(move || hung.recv().unwrap_or_default()));
         assert!(!gauge.begin(OnFileSystem::default), "one at a time");
         assert_eq!(gauge.known(), first);
+
         let later = OnFileSystem {
             file_system: Some((1, 400)),
             ..first

@@ -1,4 +1,4 @@
-//! Follows the cluster's key for read grants.
+//! Keeps a current copy of the cluster's key for read grants.
 //!
 //! The key is never written to disk. A marker file records that grants are enforced, so that a node which starts while
 //! no metadata node is reachable does not serve everyone.
@@ -17,29 +17,32 @@ use wmall_transport::Members;
 const MARKER: &str = "grants-enforced";
 /// Interval between requests for the key. It bounds how long a removed permission still works.
 const POLL: Duration = Duration::from_secs(1);
-/// Minimum interval between requests, since any caller can cause one.
+/// Minimum interval between requests for the key, since any caller can trigger a request.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_millis(700);
 
 #[derive(Clone)]
 enum Known {
-    /// The node has not asked yet.
+    /// The node has not asked the metadata nodes yet.
     Nothing,
+    /// Grants are not enforced.
     Open,
-    /// Without a key, no metadata node has responded since the start.
+    /// Grants are enforced. The key is `None` if no metadata node has responded since this node
+    /// started.
     Enforced(Option<GrantKey>),
 }
 
+/// Cache of the grant key, and of whether grants are enforced.
 pub(crate) struct GrantKeys {
     metadata: Arc<Members>,
     directory: PathBuf,
     known: RwLock<Known>,
-    /// When the last request started. Held during a request.
+    /// Start time of the last request. The lock is held during a request.
     asked: tokio::sync::Mutex<Option<Instant>>,
 }
 
 impl GrantKeys {
-    /// `directory` is for the marker file.
+    /// Creates the cache, which keeps its marker file in `directory`.
     pub(crate) fn new(metadata: Arc<Members>, directory: PathBuf) -> Self {
         let known = if directory.join(MARKER).exists() {
             Known::Enforced(None)
@@ -54,7 +57,7 @@ impl GrantKeys {
         }
     }
 
-    /// Polls until aborted.
+    /// Refreshes the key periodically until the task is aborted.
     pub(crate) async fn follow(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(POLL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -71,13 +74,15 @@ impl GrantKeys {
             .clone()
     }
 
-    /// Returns the key if grants are enforced. Asks first if the caller has shown a grant of a later `epoch`.
+    /// Returns the key if grants are enforced. `epoch` is the epoch of the caller's grant; an older
+    /// key is refreshed first.
     pub(crate) async fn get(&self, epoch: u64) -> Result<Option<GrantKey>, RpcError> {
         match self.known() {
             Known::Open => return Ok(None),
             Known::Enforced(Some(key)) if key.epoch >= epoch => return Ok(Some(key)),
             _ => self.refresh().await,
         }
+
         match self.known() {
             Known::Enforced(None) => {
                 let reason = "this data node has reached no metadata node yet, so it cannot check read grants";
@@ -88,6 +93,8 @@ impl GrantKeys {
         }
     }
 
+    /// Fetches the key and updates the marker file, unless another request started while this call
+    /// waited for the lock.
     async fn refresh(&self) {
         let needed_at = Instant::now();
         let mut asked = self.asked.lock().await;
@@ -97,6 +104,7 @@ impl GrantKeys {
             None => {}
         }
         *asked = Some(Instant::now());
+
         let next = self.ask().await;
         let is_enforced = matches!(next, Known::Enforced(_));
         *self.known.write().unwrap_or_else(PoisonError::into_inner) = next;
@@ -105,7 +113,8 @@ impl GrantKeys {
         }
     }
 
-    /// Only the leader can turn enforcement off or go back to an earlier key, as it does after a restore.
+    /// Asks the metadata nodes whether grants are enforced, and with which key. Only the leader can
+    /// turn enforcement off or go back to an earlier key, as it does after a restore.
     async fn ask(&self) -> Known {
         let request = MetadataRequest::GrantKey { linearizable: true }.into();
         // A slow or broken route to the leader must not delay a revocation.
@@ -117,6 +126,7 @@ impl GrantKeys {
                 }
             }
         };
+
         let response = tokio::select! {
             reply = self.metadata.open(&request, TIMEOUT) => reply.map(|reply| reply.response),
             key = meanwhile => return Known::Enforced(Some(key)),
@@ -129,6 +139,7 @@ impl GrantKeys {
             Err(error) if error.code == ErrorCode::BadRequest => return Known::Open,
             _ => {}
         }
+
         match (self.newer_key().await, self.known()) {
             (Some(key), _) => Known::Enforced(Some(key)),
             (None, Known::Nothing) => Known::Open,
@@ -136,7 +147,8 @@ impl GrantKeys {
         }
     }
 
-    /// Asks a majority of the members, because the nearest one may be cut off from the leader.
+    /// Returns a key that is newer than the cached key, if there is one. Asks a majority of the
+    /// metadata nodes, because the nearest node may be cut off from the leader.
     async fn newer_key(&self) -> Option<GrantKey> {
         let request = MetadataRequest::GrantKey {
             linearizable: false,
@@ -147,6 +159,7 @@ impl GrantKeys {
         for member in &members {
             calls.push(self.metadata.open_at(&member.node, &request, TIMEOUT));
         }
+
         let mut keys = Vec::new();
         while 2 * keys.len() <= members.len()
             && let Some(reply) = calls.next().await
@@ -155,6 +168,7 @@ impl GrantKeys {
                 keys.push(key);
             }
         }
+
         let newest = keys.into_iter().flatten().max_by_key(|key| key.epoch);
         newest.filter(
             |new| !matches!(self.known(), Known::Enforced(Some(old)) if new.epoch <= old.epoch),
@@ -167,6 +181,7 @@ impl GrantKeys {
             true => write_durably(&directory, MARKER, b"", 0o644),
             false => std::fs::remove_file(directory.join(MARKER)),
         };
+
         if let Ok(Err(error)) = wmall_tasks::blocking(write).await {
             tracing::warn!(name: "the_grant_marker_was_not_saved", %error, "cannot record whether read grants are enforced");
         }

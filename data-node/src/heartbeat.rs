@@ -45,8 +45,8 @@ const DENIED_RETRY: Duration = Duration::from_secs(5);
 const SAVE_MAP_INTERVAL: Duration = Duration::from_secs(3);
 /// Maximum number of pieces per `CheckCommitted` request.
 const CHECK_PAGE: usize = 1024;
-/// The pause after a page of a reconciliation scan, as a multiple of the time that the page took. There is none
-/// while repairs wait for the scan.
+/// Pause after a page of a reconciliation scan, as a multiple of the time that the page took. The
+/// scan does not pause while repairs wait for it.
 const REST_FACTOR: u32 = 4;
 /// Interval between reconciliation scans of staged pieces. These also find pieces that reappeared after a
 /// restart.
@@ -79,7 +79,7 @@ pub(crate) struct HeartbeatLoop {
     /// Time from an upload's start until it is fenced, as reported by the metadata nodes.
     upload_grace_ms: u64,
     walk: Option<Walk>,
-    /// Whether a scan of the staged pieces is due. `swept` is when the last one started.
+    /// Whether a scan of the staged pieces is due.
     sweep: bool,
     swept: Instant,
     /// Random id that distinguishes this process from another with the same node name.
@@ -91,6 +91,7 @@ pub(crate) struct HeartbeatLoop {
     keeping: Option<JoinHandle<()>>,
     /// The measurements of each disk's file system.
     gauges: Vec<Gauge>,
+    /// Tells backfill which disks have missing pieces.
     work: watch::Sender<Vec<DiskId>>,
     ready: Arc<AtomicBool>,
 }
@@ -140,6 +141,7 @@ impl HeartbeatLoop {
         disks
             .iter()
             .for_each(|d| d.set_walking(feed_epoch == UNKNOWN_EPOCH));
+
         let walk = None;
         let start = map.get().topology.version;
         let gauges = disks.iter().map(|_| Gauge::default()).collect();
@@ -176,6 +178,7 @@ impl HeartbeatLoop {
         let mut waits = false;
         let begun = Instant::now();
         let mut started = false;
+
         while !shutdown.is_requested() {
             supervisor::alive();
             let step = if registered {
@@ -183,11 +186,13 @@ impl HeartbeatLoop {
             } else {
                 self.register().await.map(|()| Duration::ZERO)
             };
+
             self.ready.store(step.is_ok(), Ordering::Release);
             if !started && (step.is_ok() || begun.elapsed() >= supervisor::STARTS_WITHIN) {
                 started = true;
                 supervisor::ready();
             }
+
             let wait = match step {
                 Ok(wait) => {
                     registered = true;
@@ -197,6 +202,7 @@ impl HeartbeatLoop {
                     if error.code == ErrorCode::NotFound {
                         registered = false;
                     }
+
                     match error.code {
                         // The node's previous process may still be running. Keep retrying, but log only once.
                         ErrorCode::Busy if !registered && waits => {}
@@ -216,6 +222,7 @@ impl HeartbeatLoop {
                             )
                         }
                     }
+
                     match error.code {
                         ErrorCode::Unsafe | ErrorCode::OtherRelease => return Some(error),
                         ErrorCode::Denied | ErrorCode::AlreadyExists => DENIED_RETRY,
@@ -263,6 +270,7 @@ impl HeartbeatLoop {
             release: Release::own(),
             disks: self.disks.iter().map(disk).collect(),
         };
+
         match self
             .metadata
             .call(&MetadataRequest::Register(registration).into())
@@ -277,6 +285,7 @@ impl HeartbeatLoop {
                         .map_err(RpcError::internal)?;
                     disk.set_id(id);
                 }
+
                 tracing::info!(node = %self.config.name, "registered");
                 Ok(())
             }
@@ -318,6 +327,7 @@ impl HeartbeatLoop {
             .collect();
         #[cfg(feature = "testing")]
         let disks = crate::injected::heartbeats(disks);
+
         let heartbeat = Heartbeat {
             node: self.config.name.clone(),
             process: self.process,
@@ -336,6 +346,7 @@ impl HeartbeatLoop {
         let Response::Heartbeat(reply) = self.metadata.call(&heartbeat).await? else {
             return Err(RpcError::internal("unexpected response to a heartbeat"));
         };
+
         let HeartbeatReply {
             topology,
             changes,
@@ -345,9 +356,11 @@ impl HeartbeatLoop {
             level,
             upload_grace_ms,
         } = reply;
+
         self.map.set_level(level);
         self.map.set_time(topology.now_ms);
         self.upload_grace_ms = upload_grace_ms;
+
         if self
             .epoch
             .replace(feed_epoch)
@@ -361,12 +374,14 @@ impl HeartbeatLoop {
                 .into_iter()
                 .for_each(|changes| self.map.change(changes));
         }
+
         let topology = self.map.get().topology;
         self.endpoint.set_revoked(&topology.revoked);
         self.metadata.learn(&topology.members);
         self.metadata.compare_seeds(&topology.members);
         self.save_map();
         self.report_disk_problems().await?;
+
         self.sweep |= self.swept.elapsed() >= SWEEP_EVERY;
         if self.walk.is_none() && std::mem::take(&mut self.sweep) {
             self.walk = Some(Walk {
@@ -376,6 +391,7 @@ impl HeartbeatLoop {
             });
             self.swept = Instant::now();
         }
+
         let more = match feed {
             FeedPage::Items {
                 position,
@@ -409,9 +425,11 @@ impl HeartbeatLoop {
                 false
             }
         };
+
         let started = Instant::now();
         let walking = self.reconcile_next_page().await?;
         let delays_repairs = !work.is_empty() && self.walk.as_ref().is_some_and(|walk| walk.all);
+
         // Notify backfill last, so that it fetches no piece that a pending feed item would delete.
         self.work.send_replace(work);
         Ok(match (more || delays_repairs, walking) {
@@ -447,6 +465,7 @@ impl HeartbeatLoop {
         if !idle || map.version == self.kept.0 || self.kept.1.elapsed() < SAVE_MAP_INTERVAL {
             return;
         }
+
         self.kept = (map.version, Instant::now());
         let cluster = self.endpoint.cluster();
         let disks: Vec<_> = self
@@ -455,6 +474,7 @@ impl HeartbeatLoop {
             .iter()
             .map(|d| (d.name.clone(), d.path.clone()))
             .collect();
+
         self.keeping = Some(tokio::task::spawn_blocking(move || {
             for (name, folder) in disks
                 .into_iter()
@@ -479,11 +499,13 @@ impl HeartbeatLoop {
         if items.is_empty() && (position, epoch) == (self.feed, self.feed_epoch) {
             return;
         }
+
         // Do not store the feed position during a full scan: after a crash, the scan must start again.
         let is_walking = self.walk.as_ref().is_some_and(|walk| walk.all);
         for disk in self.disks.iter() {
             disk.follow(items.clone(), (!is_walking).then_some((position, epoch)));
         }
+
         self.feed = position;
         self.feed_epoch = epoch;
     }
@@ -505,6 +527,7 @@ impl HeartbeatLoop {
             }
             return Ok(false);
         };
+
         let Walk { all, after, .. } = *walk;
         let store = disk.clone();
         let scanning = wmall_tasks::blocking(move || match all {
@@ -518,6 +541,7 @@ impl HeartbeatLoop {
             .await
             .map_err(RpcError::internal)?
             .unwrap_or_default();
+
         if !page.is_empty() {
             let Some(id) = disk.id() else {
                 return Ok(false);
@@ -531,10 +555,12 @@ impl HeartbeatLoop {
                     "unexpected response to a commit status request",
                 ));
             };
+
             known.fenced_before_ms =
                 bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
             disk.reconcile(page, known);
         }
+
         // Advance only now, so that a page whose request failed is retried.
         walk.after = next;
         walk.disk += usize::from(next.is_none());
@@ -552,6 +578,7 @@ impl HeartbeatLoop {
                     .await?;
                 disk.loss_reported();
             }
+
             let corrupt = disk.take_corrupt(REPORT_PAGE);
             let doubted = disk.take_doubted(REPORT_PAGE);
             let asked = disk.take_asked();

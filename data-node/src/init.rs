@@ -62,6 +62,7 @@ pub fn init(config: &Config, replace_all: bool) -> Result<Vec<String>, InitError
         format(config, &mut places, disk)?;
         formatted.push(disk.name.to_string());
     }
+
     if formatted.is_empty() {
         return Err(InitError::NothingToDo(config.raw.name.to_string()));
     }
@@ -85,6 +86,7 @@ pub fn replace(config: &Config, name: &NodeName) -> Result<(), InitError> {
             path: disk.path.display().to_string(),
         });
     }
+
     format(config, &mut places(config)?, disk)
 }
 
@@ -121,6 +123,7 @@ mod tests {
         };
         let identity = folder.join("identity");
         std::fs::create_dir_all(&identity).unwrap();
+
         let raw = RawConfig {
             name: "data-1".parse().unwrap(),
             zone: "z".parse().unwrap(),
@@ -147,11 +150,13 @@ mod tests {
             init(&config, false),
             Err(InitError::NothingToDo(_))
         ));
+
         let [path, other] = [0, 1].map(|i| &config.raw.disks[i].path);
         for path in [path, other] {
             std::fs::remove_dir_all(path).unwrap();
             std::fs::create_dir(path).unwrap();
         }
+
         let refused = init(&config, false).unwrap_err();
         assert!(matches!(
             refused,
@@ -170,12 +175,14 @@ mod tests {
             refused.to_string().contains("--replace disk-1 "),
             "{refused}"
         );
+
         let [first, unknown] = ["disk-1", "disk-7"].map(|name| name.parse().unwrap());
         let refused = replace(&config, &unknown).unwrap_err();
         assert!(
             refused.to_string().contains("it has disk-1, disk-2"),
             "{refused}"
         );
+
         replace(&config, &first).unwrap();
         assert_eq!(
             std::fs::read_dir(other).unwrap().count(),
@@ -186,6 +193,7 @@ mod tests {
             replace(&config, &first),
             Err(InitError::IsThere { .. })
         ));
+
         assert_eq!(init(&config, true).unwrap(), ["disk-2"]);
     }
 }

@@ -32,6 +32,7 @@ pub(crate) fn page(
     };
     let keys = store.pieces(after, PAGE).map_err(|e| failed(&e))?;
     let next = keys.last().copied().filter(|_| keys.len() == PAGE);
+
     let mut pieces = Vec::with_capacity(keys.len());
     for key in keys {
         // Skip trash, which is about to be deleted.
@@ -47,6 +48,7 @@ pub(crate) fn page(
             block: is_block(store, &key, &located),
         });
     }
+
     let incarnation = store.superblock.incarnation;
     Ok(PiecePage {
         incarnation,
@@ -58,13 +60,15 @@ pub(crate) fn page(
 
 /// Returns whether a piece may belong to a manifest block, judging by its first bytes.
 ///
-/// An unreadable replica gives false, since other replicas can be checked. Of an erasure-coded chunk only the
-/// first shard can tell, so it gives false only if it is intact and long enough.
+/// An unreadable replica gives false, since other replicas can be checked. In an erasure-coded
+/// chunk only the first shard has these bytes, so that shard is ruled out only if it is intact and
+/// long enough.
 fn is_block(store: &DiskStore, key: &PoolChunk, located: &PieceLocation) -> bool {
     let chunk_length = located.shard.map_or(located.length, |s| s.chunk_length);
     if !may_be_block(chunk_length) || !located.fits(0) {
         return false;
     }
+
     let begins = || {
         store
             .read(located, 0, HEAD)

@@ -62,7 +62,8 @@ pub enum RunError {
 
 /// Runs a data node until the shutdown is requested.
 ///
-/// Its future is boxed, so that it is compiled here and not again in each program that runs one.
+/// The future is boxed, so that it is compiled in this crate and not again in each program that
+/// runs a data node.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
     Box::pin(run_node(config, shutdown))
 }
@@ -73,6 +74,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let identity = load_identity(&config)?;
     let cluster = identity.cluster();
     let disks = Arc::new(open_disks(&config, cluster)?);
+
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     let folders = || config.raw.disks.iter().map(|d| d.path.as_path());
     let kept = topology_file::newest(folders(), cluster).unwrap_or_else(Topology::empty);
@@ -81,6 +83,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     // The saved addresses may all be stale. The configured metadata nodes are then the fallback.
     metadata.learn(&kept.members);
     let map = Arc::new(TopologyCache::new(kept));
+
     let ready = Arc::new(AtomicBool::new(false));
     let (work, work_seen) = watch::channel(Vec::new());
     let (bad, bad_seen) = mpsc::channel(BAD_QUEUE);
@@ -94,6 +97,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         work,
         ready.clone(),
     );
+
     let renewal = Renewal {
         folder: config.raw.identity_dir.clone(),
         by: RenewBy::Members(metadata.clone()),
@@ -119,6 +123,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     ))?;
     let ops = DataOps::new(disks.clone(), endpoint.clone(), ready, &metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
+
     let grants = Arc::new(GrantKeys::new(
         metadata.clone(),
         config.raw.identity_dir.clone(),
@@ -143,6 +148,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     telemetry
         .serve(config.raw.ops.clone(), shutdown.clone())
         .await?;
+
     let scrubber = Scrubber {
         disks: disks.clone(),
         load: scrub_load,
@@ -157,10 +163,12 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         every: Duration::from_millis(config.raw.compare_ms.max(1)),
     };
     let ranges = wmall_tasks::spawn(ranges.run(shutdown.clone()));
+
     let reporter = wmall_tasks::spawn(report_bad(metadata, bad_seen));
     let mut control = wmall_tasks::spawn(control.run(shutdown.clone()));
     let filler = wmall_tasks::spawn(filler.run(work_seen, shutdown.clone()));
     tracing::info!(name = %config.raw.name, listen = %config.raw.listen, file_limit, "data node up");
+
     let mut outcome = Ok(());
     tokio::select! {
         ended = &mut control => {
@@ -172,10 +180,12 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         () = shutdown.requested() => {}
         () = all_disks_failed(&disks) => std::process::abort(),
     }
+
     reporter.abort();
     renewal.abort();
     following.abort();
     endpoint.close().await;
+
     let ending = async {
         let control = async {
             if control.is_finished() {
@@ -193,6 +203,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         Duration::ZERO
     };
     let _ = tokio::time::timeout(grace, ending).await;
+
     disks.iter().for_each(|disk| disk.flush());
     outcome
 }
@@ -209,6 +220,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
             )
         })
         .ok();
+
     let mut disks = Vec::new();
     let mut failed = None;
     for disk in &config.raw.disks {
@@ -234,6 +246,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                     }
                     (source, _) => source,
                 };
+
                 let starved = source.is_resource_exhaustion();
                 let error = RunError::Disk {
                     name: disk.name.to_string(),
@@ -244,6 +257,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
                     // memory.
                     return Err(error);
                 }
+
                 tracing::error!(
                     name: "a_disk_is_left_out",
                     error = &error as &dyn std::error::Error,
@@ -253,6 +267,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
             }
         }
     }
+
     match failed {
         Some(error) if disks.is_empty() => Err(error),
         _ => Ok(disks),
@@ -266,6 +281,7 @@ fn open_disks(config: &Config, cluster: ClusterId) -> Result<Vec<Arc<DiskStore>>
 async fn all_disks_failed(disks: &[Arc<DiskStore>]) {
     const POLL_INTERVAL: Duration = Duration::from_millis(200);
     const REPORT_GRACE: Duration = Duration::from_secs(4);
+
     let mut look = tokio::time::interval(POLL_INTERVAL);
     loop {
         look.tick().await;
@@ -285,6 +301,7 @@ pub(crate) fn load_identity(config: &Config) -> Result<Identity, RunError> {
         let expected = config.raw.name.to_string();
         return Err(RunError::WrongIdentity { found, expected });
     }
+
     identity.check_key()?;
     Ok(identity)
 }

@@ -80,6 +80,7 @@ impl Ops for DataOps {
                 "no metadata node is accepting this node's heartbeats".into(),
             );
         }
+
         let usages = self.usages();
         let count = |is: fn(&Usage) -> bool| usages.iter().filter(|usage| is(usage)).count();
         match (count(|u| u.failed), count(|u| u.full)) {
@@ -96,6 +97,7 @@ impl Ops for DataOps {
         set(&self.pieces, usages.iter().map(|u| u.pieces).sum());
         set(&self.bytes, usages.iter().map(|u| u.bytes).sum());
         set(&self.segments, usages.iter().map(|u| u.segment_bytes).sum());
+
         let count = |is: fn(&Usage) -> bool| usages.iter().filter(|usage| is(usage)).count() as u64;
         let failed = count(|u| u.failed);
         let full = count(|u| u.full && !u.failed);
@@ -104,6 +106,7 @@ impl Ops for DataOps {
         for (state, disks) in [("writable", writable), ("full", full), ("failed", failed)] {
             set(&self.disks_by_state.with_label_values(&[state]), disks);
         }
+
         self.delay.set(
             usages
                 .iter()
@@ -112,6 +115,7 @@ impl Ops for DataOps {
                 .unwrap_or_default()
                 .as_secs_f64(),
         );
+
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
         let (connections, limit) = self.endpoint.tcp_connections();
         self.server.show(

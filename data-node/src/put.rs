@@ -37,6 +37,7 @@ pub(crate) struct PutHandler {
     map: Arc<TopologyCache>,
     disks: Arc<Vec<Arc<DiskStore>>>,
     metadata: Arc<Members>,
+    /// Held while the cluster map is fetched, so that concurrent puts do not all request it.
     asking: tokio::sync::Mutex<()>,
     room: Arc<IntakeRoom>,
     /// Separate memory budget for relayed puts. A primary waits for its relays, so a relay that had to wait
@@ -89,12 +90,14 @@ impl PutHandler {
             &self.room
         };
         let berth = room.begin(holder, memory).await?;
+
         let mut relays = Relays::new(self.endpoint.clone(), berth.clone());
         let (shard, parts, crc) = if cuts {
             let chunk = receive(&request, body, &relays, &berth).await?;
             berth.reach(memory).await;
             let cutting = wmall_tasks::blocking(move || cut(scheme, &chunk.parts));
             let (pieces, shards) = cutting.await.map_err(RpcError::internal)??;
+
             relays.start(
                 &request,
                 scheme.piece_length(request.length),
@@ -102,6 +105,7 @@ impl PutHandler {
                 &shards,
             );
             relays.feed_each(&pieces);
+
             let own = usize::from(request.slot);
             let piece = pieces.get(own).cloned().ok_or_else(|| {
                 RpcError::internal("erasure coding produced no shard for this slot")
@@ -115,17 +119,19 @@ impl PutHandler {
         };
         berth.stop_growing();
         relays.close();
+
         let header = header_of(&request, shard);
         let cold = !scheme.is_asked_first(&request.chunk, request.slot);
         relays.write_own(request.slot, async move {
             write(&disk, header, (parts, crc), cold, cuts).await
         });
+
         let (receipts, failures) = relays.receipts(receipts_wanted(&request, scheme)).await;
         conclude(request.slot, PutOutcome { receipts, failures })
     }
 
-    /// Issues a receipt for a piece that this node already stores, after verifying it. `turn` is awaited only if
-    /// there is a piece to verify.
+    /// Issues a receipt for a piece that this node already stores, after verifying it. Waits for
+    /// the read permit only if there is a piece to verify.
     pub(crate) async fn claim<T>(
         &self,
         from: Role,
@@ -139,6 +145,7 @@ impl PutHandler {
             let reason = "a claim must name a shard in an erasure-coded pool, and only there";
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
+
         let disk = self.admit(row, &request)?;
         let header = header_of(&request, request.shard);
         let missing = || {
@@ -148,6 +155,7 @@ impl PutHandler {
             ))
         };
         disk.locate(&header.key())?.ok_or_else(missing)?;
+
         let _turn = turn.await?;
         let receipt = disk.stamp(header).await?.ok_or_else(missing)?;
         Ok(PutOutcome {
@@ -185,6 +193,7 @@ impl PutHandler {
         if requests.iter().all(is_known) {
             return Ok(known);
         }
+
         let _one_at_a_time = self.asking.lock().await;
         let version = known.topology.version;
         if self.map.get().topology.version == version {
@@ -192,13 +201,14 @@ impl PutHandler {
                 known: self.map.version(),
             };
             if let Response::Topology(reply) = self.metadata.call(&ask.into()).await? {
-                // After a restore, the leader must first read the revocations from this node's map. The heartbeat
-                // then brings the new one.
+                // After a restore, the leader must first read the revocations from this node's map.
+                // The heartbeat then brings the new map.
                 if !known.has_revocations_beyond(&reply) {
                     self.map.update(reply)?;
                 }
             }
         }
+
         Ok(self.map.get())
     }
 
@@ -224,6 +234,7 @@ fn check_sender(from: Role, request: &PutRequest) -> Result<(), RpcError> {
         );
         return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
     }
+
     if from == Role::Data && !request.relay.is_empty() {
         return Err(RpcError::new(
             ErrorCode::Denied,
@@ -323,10 +334,12 @@ async fn receive(
             relays.feed_all(&before);
         }
     });
+
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the chunk");
     let parts = progress::timeout(RECEIVE_TIMEOUT, receiving)
         .await
         .map_err(late)??;
+
     if hasher.finish() != expected_digest(request) {
         return Err(hash_mismatch());
     }
@@ -350,6 +363,7 @@ async fn read_body(
             room = length.min(room + STEP);
             berth.reach(room as u64).await;
         }
+
         // At the end, try to read one more byte to detect a body that is too long.
         let most = (room - received).max(1);
         let next = match tokio::time::timeout(POLL_INTERVAL, body.next_of(most)).await {
@@ -361,6 +375,7 @@ async fn read_body(
         };
         berth.check_pace(received as u64)?;
         let Some(part) = next else { break };
+
         received += part.len();
         if received > length {
             break;
@@ -368,6 +383,7 @@ async fn read_body(
         each(&part);
         parts.push(part);
     }
+
     check_length(received, length).map(|()| parts)
 }
 
@@ -390,7 +406,7 @@ fn cut(scheme: Scheme, chunk: &[Bytes]) -> Result<(Vec<Bytes>, Vec<Shard>), RpcE
     Ok(cut.into_iter().map(describe).unzip())
 }
 
-/// Whether this node has to encode the request's bytes.
+/// Returns whether this node has to erasure-code the request's bytes.
 fn is_encoded_here(request: &PutRequest, scheme: Scheme) -> bool {
     scheme.is_striped() && request.shard.is_none()
 }
@@ -445,6 +461,7 @@ fn check_upload(disk: &DiskStore, request: &PutRequest, now_ms: u64) -> Result<(
         );
         return Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again"));
     }
+
     if started > now_ms.saturating_add(UPLOAD_SKEW_MS) {
         let reason = format!(
             "upload {} has a start time more than an hour in the future",
@@ -473,6 +490,7 @@ async fn write(
     if let Some(receipt) = disk.stamp(header).await? {
         return Ok(receipt);
     }
+
     // Encoding is deterministic, so of two different shards for a slot, one is wrong. A shard that this node
     // encoded (`certain`) replaces a staged one, which no commit can rely on. Otherwise the stored shard is
     // kept if its bytes are intact.
@@ -493,6 +511,7 @@ async fn write(
         );
         return Err(RpcError::new(ErrorCode::BadReceipt, reason));
     }
+
     disk.put(header, parts, crc, cold).await
 }
 
@@ -556,6 +575,7 @@ mod tests {
         };
         let disk = Arc::new(DiskStore::open(&config, ClusterId([1; 16])).unwrap());
         disk.set_id(DiskId(4));
+
         let digest = |content: &[u8]| *blake3::hash(content).as_bytes();
         let (first, concurrent) = tokio::join!(
             write_shard(&disk, b"staged first", false),
@@ -569,11 +589,13 @@ mod tests {
             (relayed, held(&disk)),
             (Err(ErrorCode::BadReceipt), digest(b"staged first"))
         );
+
         assert_eq!(
             write_shard(&disk, b"right", true).await,
             Ok(digest(b"right"))
         );
         assert_eq!(held(&disk), digest(b"right"));
+
         // The commit may rely on the replaced shard's receipt, so the current shard is reported for
         // verification.
         let chunk = shard(b"").key();
@@ -598,6 +620,7 @@ mod tests {
                 .collect::<Vec<_>>(),
             [(chunk, 2, digest(b"right"))]
         );
+
         assert_eq!(
             write_shard(&disk, b"another", true).await,
             Err(ErrorCode::BadReceipt),

@@ -37,6 +37,7 @@ impl ReadBuffers {
             let mut bytes = vec![0; length];
             return read(&mut bytes).then(|| bytes.into());
         }
+
         let kept = self.free().pop();
         let mut lent = Lent {
             bytes: kept.unwrap_or_else(|| vec![0; length]),
@@ -74,6 +75,7 @@ mod tests {
                 true
             })
         };
+
         let unacknowledged = filled(1).unwrap().slice(..2);
         drop(filled(2));
         assert_eq!(unacknowledged, [1, 1][..]);
@@ -82,6 +84,7 @@ mod tests {
             None,
             "it is the second one again"
         );
+
         drop((0..100).map(filled).collect::<Vec<_>>());
         assert_eq!(buffers.free().len(), MAX_IDLE_BUFFERS);
     }

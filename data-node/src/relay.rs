@@ -39,7 +39,7 @@ pub(crate) struct Relays {
     endpoint: Endpoint,
     /// The put's memory reservation, which every relay holds until it finishes.
     room: Arc<PutReservation>,
-    /// The time that the most distant relay needs in addition.
+    /// Time added to the grace period, to allow for the most distant relay target.
     allowance: Duration,
     progress: Progress,
     feeds: Vec<Feed>,
@@ -106,6 +106,7 @@ impl Relays {
         let room = self.room.clone();
         let (parts, queue) = mpsc::unbounded_channel::<Bytes>();
         self.allowance = self.allowance.max(endpoint.allowance([&target]));
+
         let relaying = async move {
             (
                 slot,
@@ -187,6 +188,7 @@ impl Relays {
             } else {
                 next.await
             };
+
             match joined {
                 Some(Ok((_, Ok(receipt)))) => receipts.push(receipt),
                 Some(Ok((slot, Err(error)))) => self.failures.push(SlotFailure { slot, error }),
@@ -207,6 +209,7 @@ async fn relay(
     let mut call = endpoint
         .open(target, &DataRequest::Put(relayed).into(), RELAY_TIMEOUT)
         .await?;
+
     let mut sent = 0;
     while let Some(part) = queue.recv().await {
         sent += part.len();
@@ -218,6 +221,7 @@ async fn relay(
             "the chunk was not received completely",
         ));
     }
+
     match call.finish().await?.response {
         Response::Put(outcome) => {
             let none = || RpcError::internal(format!("{} returned no receipt", target.node));

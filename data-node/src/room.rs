@@ -45,9 +45,10 @@ const ARRIVED: Bounds = Bounds {
 };
 /// Bytes of memory reserved at a time.
 pub(crate) const STEP: usize = 256 << 10;
-/// How long a put waits for its principal's other puts to free up announced bytes: while no relay makes progress,
-/// and in total.
+/// How long a put waits for its principal's other puts to free up announced bytes, while no relay
+/// makes progress.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
+/// Limit on the total wait for announced bytes, even while relays make progress.
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
 /// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
 const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
@@ -117,6 +118,7 @@ impl IntakeRoom {
         };
         let announced = Room::new(announced);
         let arrived = Room::new(ARRIVED);
+
         Arc::new(Self {
             announced,
             most_announced,
@@ -163,12 +165,14 @@ impl IntakeRoom {
                 .hint("send fewer chunks concurrently, and try again")
         };
         let _announced = announced.ok_or_else(busy)?;
+
         let arrived = self.arrived.place(holder.clone(), false);
         let mut queue = self.queue();
         let number = queue.next;
         queue.next += 1;
         queue.growing.insert(number, holder.clone());
         drop(queue);
+
         let room = self.clone();
         let holder = holder.clone();
         let begun = Instant::now();
@@ -198,6 +202,7 @@ impl PutReservation {
         if more == 0 || self.arrived.grow(more).is_ok() {
             return;
         }
+
         let _waiting = Waiting::new(self);
         let since = Instant::now();
         self.room.relays.share(self.wait_for(more)).await;
@@ -215,6 +220,7 @@ impl PutReservation {
             if self.may_force() {
                 return self.arrived.force(more);
             }
+
             // Poll as well: when an older put stops growing, this one may become the oldest without any
             // memory being released.
             let _ = tokio::time::timeout(POLL_INTERVAL, given).await;
@@ -232,6 +238,7 @@ impl PutReservation {
         ) {
             return Ok(());
         }
+
         let reason = format!(
             "the chunk is arriving at less than {} KiB/s while other puts are waiting",
             MIN_BYTES_PER_SECOND >> 10
@@ -320,6 +327,7 @@ mod tests {
         let room = IntakeRoom::of_users();
         let byzantine = holder("liar");
         let other = holder("other");
+
         let mut berths = Vec::new();
         for _ in 0..2 {
             berths.push(room.begin(&byzantine, 16 * MIB).await.unwrap());
@@ -327,9 +335,11 @@ mod tests {
         let third =
             tokio::time::timeout(Duration::from_millis(50), room.begin(&byzantine, 16 * MIB)).await;
         assert!(third.is_err(), "it waits for its own");
+
         for berth in &berths {
             berth.reach(STEP as u64).await;
         }
+
         let put = room.begin(&other, 39 * MIB).await.unwrap();
         put.reach(39 * MIB).await;
         assert_eq!(
@@ -344,6 +354,7 @@ mod tests {
         let mut running = tokio::task::JoinSet::new();
         let all = 8;
         let barrier = Arc::new(tokio::sync::Barrier::new(8));
+
         for n in 0..all {
             let room = room.clone();
             let barrier = barrier.clone();
@@ -361,6 +372,7 @@ mod tests {
                 berth.stop_growing();
             });
         }
+
         let ended = tokio::time::timeout(Duration::from_secs(600), running.join_all()).await;
         assert_eq!(ended.unwrap().len(), all);
         assert_eq!(room.arrived.standing(&holder("user-0")).room, 0);
@@ -378,12 +390,14 @@ mod tests {
         Arc::get_mut(&mut slow).unwrap().begun =
             Instant::now().checked_sub(Duration::from_secs(9)).unwrap();
         assert!(slow.check_pace(0).is_ok(), "nobody waits");
+
         let waiting = tokio::spawn(async move { late.reach(4 * MIB).await });
         while room.queue().waiting.is_empty() {
             tokio::task::yield_now().await;
         }
         assert_eq!(slow.check_pace(1).unwrap_err().code, ErrorCode::Busy);
         assert!(slow.check_pace(1 << 30).is_ok(), "a fast one stays");
+
         drop(slow);
         waiting.await.unwrap();
     }

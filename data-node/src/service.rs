@@ -94,6 +94,7 @@ async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder
             PERMIT_TIMEOUT,
         )
         .await;
+
     let busy = |_| {
         RpcError::new(
             ErrorCode::Busy,
@@ -246,6 +247,7 @@ impl Service {
         };
         self.deny(&key)?;
         let disk = self.disk(challenge.disk)?.clone();
+
         let turn = turn(&self.rooms.reads, holder).await?;
         let store = disk.clone();
         let answering = move || {
@@ -256,9 +258,11 @@ impl Service {
         let answer = wmall_tasks::blocking(answering)
             .await
             .map_err(RpcError::internal)?;
+
         if answer.as_ref().is_err_and(|e| e.code == ErrorCode::Corrupt) {
             self.report(disk, key, None);
         }
+
         #[cfg(feature = "testing")]
         let answer = answer.map(|mut answer| {
             if crate::injected::active().wrong_bytes
@@ -294,6 +298,8 @@ impl Service {
         signed.map(Response::Attested).ok_or_else(missing)
     }
 
+    /// Verifies a piece at a caller's request, and reports the piece if it is missing, corrupt or
+    /// disputed.
     async fn check(
         &self,
         holder: &Holder,
@@ -306,6 +312,7 @@ impl Service {
             self.report_if_ours(&holder.name, key, disk, slot);
             return Ok(Response::Checked(PieceCheck::Absent));
         };
+
         let turn = turn(&self.rooms.checks, holder).await?;
         let store = disk.clone();
         let checking = move || {
@@ -315,6 +322,7 @@ impl Service {
         };
         let looked = wmall_tasks::blocking(checking).await;
         let found = looked.map_err(RpcError::internal)??;
+
         if found == PieceCheck::Bad {
             tracing::error!(
                 name: "a_piece_is_rotten",
@@ -369,6 +377,7 @@ impl Service {
         let Some((_, row)) = known.topology.row_of(key.pool, &key.chunk) else {
             return;
         };
+
         let striped = known
             .topology
             .pools
@@ -379,6 +388,7 @@ impl Service {
             let own = id.and_then(|id| row.clean_slot_of(id));
             own.is_some_and(|own| !striped || slot.is_none_or(|slot| slot == own))
         };
+
         if let Some(disk) = self.disks.iter().find(ours) {
             disk.lacks(key, by);
         }
@@ -395,6 +405,7 @@ impl Handler for Service {
         } = call;
         let kind = request.kind();
         let started = Instant::now();
+
         // Relayed puts count as client activity. Reads by other data nodes (backfill) and requests from
         // metadata nodes do not.
         if !matches!(peer.role, Role::Data | Role::Metadata)
@@ -402,6 +413,7 @@ impl Handler for Service {
         {
             self.load.record(started);
         }
+
         let ok = match Call::of(request) {
             Call::Data(request, shown) => self.answer(&peer, (request, shown), body, replier).await,
             Call::Other(MetadataRequest::GetTopology { known }) => {
@@ -447,6 +459,7 @@ impl Handler for Service {
                 false
             }
         };
+
         self.calls.record(kind.as_str(), ok, started);
     }
 }

@@ -91,6 +91,7 @@ impl TopologyCache {
         if level < stop {
             return Ok(());
         }
+
         let reason = format!("the cluster is too full to accept writes from the {from} role");
         Err(RpcError::new(ErrorCode::ClusterFull, reason)
             .hint("check usage with `wmall capacity`; delete data, or add disks or nodes"))
@@ -114,6 +115,7 @@ impl TopologyCache {
             .map(|map| map.decode())
             .transpose()
             .map_err(RpcError::internal)?;
+
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(topology) = topology
             && (topology.version > known.topology.version || self.doubted.load(Ordering::Acquire))
@@ -122,6 +124,7 @@ impl TopologyCache {
             known.topology = Arc::new(topology);
             known.encoded = Arc::default();
         }
+
         if let Some(suspects) = reply.suspects {
             known.suspects = Arc::new(suspects.into_iter().collect());
         }
@@ -137,6 +140,7 @@ impl TopologyCache {
         if self.doubted.load(Ordering::Acquire) || changes.base != known.topology.version {
             return;
         }
+
         known.encoded = Arc::default();
         if !Arc::make_mut(&mut known.topology).change(changes) {
             self.doubted.store(true, Ordering::Release);
@@ -155,6 +159,7 @@ impl TopologyView {
         else {
             return false;
         };
+
         reply
             .topology
             .as_ref()

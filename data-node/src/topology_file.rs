@@ -24,6 +24,7 @@ pub(crate) fn is_format_1(folder: &Path) -> bool {
     let bytes = std::fs::read(folder.join(FILE)).unwrap_or_default();
     bytes.strip_prefix(MAGIC).and_then(<[u8]>::first) == Some(&VERSION_OF_FORMAT_1)
 }
+
 /// Header size in bytes: magic, version, zero padding and cluster id.
 const HEAD: usize = 32;
 
@@ -33,6 +34,7 @@ pub(crate) fn save(folder: &Path, cluster: ClusterId, map: &Topology) -> std::io
     bytes.extend_from_slice(&[VERSION, 0, 0, 0, 0, 0, 0, 0]);
     bytes.extend_from_slice(&cluster.0);
     bytes.extend_from_slice(&codec::encode(map));
+
     let check = wmall_proto::ChunkId::of(&bytes);
     bytes.extend_from_slice(&check.0);
     write_durably(folder, FILE, &bytes, 0o644)
@@ -52,6 +54,7 @@ fn load(folder: &Path, cluster: ClusterId) -> Option<Topology> {
     let bytes = fs::read(folder.join(FILE)).ok()?;
     let (body, check) = bytes.split_last_chunk::<32>()?;
     let head = body.get(..HEAD)?;
+
     let good = head.starts_with(MAGIC) && head[8] == VERSION && head[16..] == cluster.0;
     let whole = wmall_proto::ChunkId::of(body).0 == *check;
     if !good || !whole {
@@ -59,6 +62,7 @@ fn load(folder: &Path, cluster: ClusterId) -> Option<Topology> {
              another cluster");
         return None;
     }
+
     codec::decode(&body[HEAD..]).ok()
 }
 
@@ -77,6 +81,7 @@ mod tests {
             ..Topology::empty()
         };
         assert_eq!(newest(folders(), cluster), None);
+
         save(a.path(), cluster, &map(5)).unwrap();
         save(b.path(), cluster, &map(6)).unwrap();
         assert_eq!(newest(folders(), cluster), Some(map(6)));
@@ -85,6 +90,7 @@ mod tests {
             None,
             "another cluster's"
         );
+
         let path = b.path().join(FILE);
         let good = fs::read(&path).unwrap();
         for at in 0..good.len() {

@@ -34,10 +34,12 @@ impl Backoff {
     pub(crate) fn add(&mut self, group: PgKey, now: Instant) -> bool {
         // Forget groups whose backoff expired long ago: they no longer need backfill.
         self.pauses.retain(|_, pause| now < pause.until + LONGEST);
+
         let before = self.pauses.get(&group).map(|pause| pause.length);
         if before.is_none() && self.pauses.len() >= MAX_PAUSED_GROUPS {
             return false;
         }
+
         let length = before.map_or(FIRST, |length| (length * 2).min(LONGEST));
         self.pauses.insert(
             group,
@@ -86,6 +88,7 @@ mod tests {
         let start = Instant::now();
         let mut at = start;
         let mut lengths = Vec::new();
+
         for _ in 0..8 {
             assert!(left_out.add(GROUP, at));
             let begun = at;
@@ -95,10 +98,13 @@ mod tests {
             lengths.push((at - begun).as_secs());
         }
         assert_eq!(lengths, [2, 4, 8, 16, 32, 60, 60, 60]);
+
         left_out.remove(&GROUP);
         assert!(left_out.add(GROUP, at) && left_out.now(at + Duration::from_secs(2)).is_empty());
+
         assert!(left_out.add(GROUP, at) && left_out.add(GROUP, at));
         assert_eq!(left_out.now(at + Duration::from_secs(7)), [GROUP]);
+
         left_out.set_unresponsive(&Arc::new(HashSet::from(["data-3".parse().unwrap()])));
         assert!(left_out.now(at).is_empty());
     }
@@ -110,11 +116,13 @@ mod tests {
         for n in 0..MAX_PAUSED_GROUPS as u32 {
             assert!(left_out.add((PoolId(1), PgId(n)), start));
         }
+
         assert!(!left_out.add((PoolId(2), PgId(0)), start));
         assert!(
             left_out.add((PoolId(1), PgId(0)), start),
             "it is one of them"
         );
+
         let later = start + FIRST + LONGEST;
         assert!(left_out.add((PoolId(2), PgId(0)), later));
         assert_eq!(left_out.now(later), [(PoolId(2), PgId(0))]);

@@ -54,6 +54,7 @@ impl Backfiller {
                 chunk_length: piece.length,
             }),
         };
+
         if digest != Some(UNKNOWN_DIGEST)
             && let Some(receipt) = vouched(disk, header(digest)).await?
         {
@@ -61,6 +62,7 @@ impl Backfiller {
             self.throttle(begun).await;
             return Ok((receipt, false));
         }
+
         let (parts, crc, digest) = match digest {
             None => self
                 .copy(piece)
@@ -71,6 +73,7 @@ impl Backfiller {
                 .await
                 .map(|(shard, crc, digest)| (vec![shard], crc, Some(digest)))?,
         };
+
         let header = header(digest);
         let begun = Instant::now();
         // The expected digest may only be known now, so check the local piece again.
@@ -78,9 +81,11 @@ impl Backfiller {
             self.throttle(begun).await;
             return Ok((receipt, false));
         }
+
         // Bypass the page cache, so that backfill does not evict data that clients read.
         let bytes = parts.iter().map(Bytes::len).sum::<usize>() as u64;
         let receipt = disk.put(header, parts, crc, true).await?;
+
         self.metrics.record(bytes);
         self.throttle(begun).await;
         Ok((receipt, true))
@@ -107,11 +112,13 @@ impl Backfiller {
             .and_then(|s| piece.digests.get(usize::from(s)))
             .copied()
             .unwrap_or(piece.chunk.0);
+
         let mut parts = Vec::new();
         let mut hasher = blake3::Hasher::new();
         let mut crc = 0;
         let mut at = 0;
         let mut round_trip = Duration::ZERO;
+
         while at < length {
             let begun = Instant::now();
             let step = self.load.step(begun, round_trip).min(length - at);
@@ -123,6 +130,7 @@ impl Backfiller {
                 offset: at,
                 length: step,
             };
+
             let reading = async {
                 let call = self
                     .endpoint
@@ -142,17 +150,21 @@ impl Backfiller {
                     format!("timed out reading a piece from {}", target.node),
                 )
             };
+
             parts.extend(
                 progress::timeout(FETCH_TIMEOUT, reading)
                     .await
                     .map_err(late)??,
             );
+
             at += step;
             self.throttle(begun).await;
         }
+
         if digest == UNKNOWN_DIGEST || *hasher.finalize().as_bytes() == digest {
             return Ok((parts, crc));
         }
+
         let reason = format!(
             "data from {} fails the hash check for chunk {}",
             target.node, piece.chunk
@@ -160,11 +172,12 @@ impl Backfiller {
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }
 
-    /// Returns the disks on responsive nodes that may hold a piece of the chunk, with their slots, nearest first.
-    /// Among equally near ones, the previous disks of the piece's own slot come first.
+    /// Returns the disks on responsive nodes that may hold a piece of the chunk, with their slots,
+    /// nearest first. At equal distance, the previous disks of the piece's own slot come first.
     async fn others(&self, piece: &MissingPiece) -> Result<Vec<(u8, DiskId, Target)>, RpcError> {
         let known = self.map.get();
         let row = known.row(piece.pool, &piece.chunk, piece.row_version)?;
+
         let target = |(slot, disk): (u8, DiskId)| Some((slot, disk, known.target(disk).ok()?));
         let own = row
             .sources
@@ -174,6 +187,7 @@ impl Backfiller {
             .map(|s| (piece.slot, s.disk));
         let others = row.holders().filter(|(slot, _)| *slot != piece.slot);
         let sources = Vec::from_iter(own.chain(others).filter_map(target));
+
         Ok(self
             .endpoint
             .nearest_first(sources, |(_, _, target)| target)
@@ -207,8 +221,9 @@ impl Backfiller {
             .ok_or_else(unknown)?
             .pool
             .scheme;
-        // Prefer shards with known digests. If any other is used, the result is verified against the chunk
-        // id.
+
+        // Prefer shards with known digests. If a shard with an unknown digest is used, the result
+        // is verified against the chunk id.
         let known = |slot: u8| {
             piece
                 .digests
@@ -219,6 +234,7 @@ impl Backfiller {
         others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !known(*slot)));
         let mut waiting = others.into_iter().peekable();
         let mut shards: Shards = vec![None; scheme.width()];
+
         // The slot's previous disk may still hold this shard, which saves reconstructing it.
         while let Some((slot, disk, target)) = waiting.next_if(|(slot, ..)| *slot == piece.slot) {
             let length = scheme.piece_length(piece.length);
@@ -238,12 +254,14 @@ impl Backfiller {
                 }
             }
         }
+
         let mut running = JoinSet::new();
         let mut had = shards.iter().flatten().count();
         let mut last = RpcError::new(
             ErrorCode::Unavailable,
             "too few shards are available to reconstruct the piece",
         );
+
         while had < scheme.needed() {
             while had + running.len() < scheme.needed()
                 && let Some((slot, disk, target)) = waiting.next()
@@ -260,6 +278,7 @@ impl Backfiller {
                     )
                 }));
             }
+
             match running.join_next().await {
                 Some(Ok((slot, Ok((parts, _))))) => {
                     let place = &mut shards[usize::from(slot)];
@@ -283,6 +302,7 @@ impl Backfiller {
         }
     }
 
+    /// Reads a shard from every available source, skipping reads that fail.
     async fn read_all_shards(
         &self,
         scheme: Scheme,
@@ -303,6 +323,7 @@ impl Backfiller {
         Ok(shards)
     }
 
+    /// Runs the reconstruction `method` on a blocking thread, then throttles.
     async fn compute(
         &self,
         scheme: Scheme,
@@ -319,6 +340,8 @@ impl Backfiller {
     }
 }
 
+/// Computes the missing shard although an input is wrong. If the shards still yield a chunk that
+/// matches its id, they are all re-encoded from that chunk first.
 fn make_despite_wrong_shard(scheme: Scheme, piece: &MissingPiece, mut shards: Shards) -> Rebuilt {
     let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
     if let Some(chunk) = stripe.join_verified(&shards, piece.chunk, piece.length) {
@@ -329,14 +352,15 @@ fn make_despite_wrong_shard(scheme: Scheme, piece: &MissingPiece, mut shards: Sh
     make(scheme, piece, shards)
 }
 
-/// Computes the missing shard from `shards` and verifies it. If its digest or that of an input is unknown,
-/// verifies the whole chunk against its id.
+/// Computes the missing shard from `shards` and verifies it. If the digest of the missing shard or
+/// of an input is unknown, verifies the whole chunk against its id.
 fn make(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> Rebuilt {
     let wanted = piece.digests[usize::from(piece.slot)];
     let used = |(slot, shard): (usize, &Option<Vec<u8>>)| {
         shard.is_some() && piece.digests.get(slot) == Some(&UNKNOWN_DIGEST)
     };
     let guessed = wanted == UNKNOWN_DIGEST || shards.iter().enumerate().any(used);
+
     let stripe = Stripe::new(scheme).map_err(RpcError::internal)?;
     let whole = if guessed {
         Some(
@@ -347,10 +371,12 @@ fn make(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> Rebuilt {
     } else {
         None
     };
+
     let shard = stripe
         .rebuild(shards, piece.length, usize::from(piece.slot))
         .map_err(RpcError::internal)?;
     let digest = *blake3::hash(&shard).as_bytes();
+
     let right = match whole {
         Some(parts) => {
             ChunkId::of(&parts.concat()) == piece.chunk
@@ -365,6 +391,7 @@ fn make(scheme: Scheme, piece: &MissingPiece, shards: Shards) -> Rebuilt {
         );
         return Err(RpcError::new(ErrorCode::Corrupt, reason));
     }
+
     let crc = crc32c::crc32c(&shard);
     Ok((shard, crc, digest))
 }

@@ -34,7 +34,8 @@ pub(crate) struct FetchLimiter {
 /// Permission to run one fetch, released on drop.
 pub(crate) struct FetchPermit {
     held: Option<(OwnedSemaphorePermit, Option<OwnedMutexGuard<()>>)>,
-    /// Time after which the permit is released even if the fetch is still running.
+    /// Time without progress after which the permit is released, even if the fetch is still
+    /// running.
     longest: Duration,
 }
 
@@ -62,7 +63,7 @@ impl FetchLimiter {
         }
     }
 
-    /// Waits for `places` permits. Returns `None` if the semaphore is closed.
+    /// Waits for the given number of permits. Returns `None` if the semaphore is closed.
     pub(crate) async fn next(&self, load: &ForegroundLoad, places: usize) -> Option<FetchPermit> {
         let room = self
             .room
@@ -71,6 +72,7 @@ impl FetchLimiter {
             .await
             .ok()?;
         let longest = LONGEST * places as u32;
+
         // While clients are active only one fetch runs. Check every [`RECENT`] whether they have gone idle,
         // in which case this fetch can start too. It keeps its position in the queue between checks.
         let mut alone = std::pin::pin!(self.alone.clone().lock_owned());
@@ -82,6 +84,7 @@ impl FetchLimiter {
                 });
             }
         }
+
         Some(FetchPermit {
             held: Some((room, None)),
             longest,
@@ -107,6 +110,7 @@ mod tests {
     async fn fetches_are_serialized_only_while_clients_are_active() {
         let turns = FetchLimiter::new();
         let load = ForegroundLoad::new();
+
         let mut held: Vec<_> = (0..NODE_PERMITS)
             .map(|_| poll_once(turns.next(&load, 1)).expect("a turn"))
             .collect();
@@ -114,6 +118,7 @@ mod tests {
             poll_once(turns.next(&load, 1)).is_none(),
             "there is no more room"
         );
+
         held.clear();
         load.record(Instant::now() + Duration::from_secs(3600));
         let first = poll_once(turns.next(&load, 1)).expect("one may");
@@ -121,6 +126,7 @@ mod tests {
             poll_once(turns.next(&load, 1)).is_none(),
             "the next one waits for it"
         );
+
         drop(first);
         assert!(poll_once(turns.next(&load, 1)).is_some());
     }
@@ -133,6 +139,7 @@ mod tests {
             [1, 4 << 20, 6 << 20, 16 << 20, u32::MAX].map(places),
             [1, 1, 2, 4, 4]
         );
+
         let longest = places(16 << 20);
         let held: Vec<_> = (0..2)
             .map(|_| poll_once(turns.next(&load, longest)).expect("a turn"))
@@ -141,6 +148,7 @@ mod tests {
             poll_once(turns.next(&load, 1)).is_none(),
             "two of 16 MiB are as many as there may be"
         );
+
         drop(held);
         assert!(poll_once(turns.next(&load, longest)).is_some());
     }
@@ -157,6 +165,7 @@ mod tests {
             longest: Duration::ZERO,
             ..first
         };
+
         let hangs = tokio::spawn(first.spend(std::future::pending::<()>()));
         let second = tokio::time::timeout(Duration::from_secs(60), turns.next(&load, 1)).await;
         assert!(second.is_ok(), "the others wait for who hangs");
@@ -167,6 +176,7 @@ mod tests {
     async fn disks_that_hang_do_not_keep_all_turns() {
         let turns = FetchLimiter::new();
         let load = ForegroundLoad::new();
+
         let mut hang = Vec::new();
         for _ in 0..NODE_PERMITS {
             let turn = poll_once(turns.next(&load, 1))
@@ -178,6 +188,7 @@ mod tests {
             };
             hang.push(tokio::spawn(turn.spend(std::future::pending::<()>())));
         }
+
         let next = tokio::time::timeout(Duration::from_secs(60), turns.next(&load, 1)).await;
         assert!(next.is_ok(), "the others wait for those that hang");
         hang.iter().for_each(tokio::task::JoinHandle::abort);

@@ -106,6 +106,7 @@ impl Backfiller {
         let _frame = Frame::enter("backfill");
         let mut pause = FIRST_PAUSE;
         let mut backoff = Backoff::default();
+
         while !shutdown.is_requested() {
             let is_due = disk
                 .id()
@@ -117,6 +118,7 @@ impl Backfiller {
                     Ok(())
                 }
             };
+
             match shutdown.or(pass).await {
                 Some(Ok(())) => pause = FIRST_PAUSE,
                 Some(Err(error)) => {
@@ -127,6 +129,7 @@ impl Backfiller {
                 }
                 None => return,
             }
+
             // Wait only for the next heartbeat, not for the backoff of failed groups: other groups may need
             // backfill by then.
             if shutdown.or(work.changed()).await.is_none_or(|c| c.is_err()) {
@@ -140,6 +143,7 @@ impl Backfiller {
         let _frame = Frame::enter("filling a disk");
         let Some(id) = disk.id() else { return Ok(()) };
         let mut seen = BTreeSet::new();
+
         loop {
             backoff.set_unresponsive(&self.map.get().suspects);
             let Filled {
@@ -152,6 +156,7 @@ impl Backfiller {
             if groups.is_empty() {
                 return Ok(());
             }
+
             let now = Instant::now();
             let mut crowded = false;
             for group in groups {
@@ -166,6 +171,7 @@ impl Backfiller {
                     crowded |= !backoff.add(group, now);
                 }
             }
+
             if crowded {
                 tracing::warn!(
                     name: "more_groups_have_pieces_that_can_t_be_had_than_are_left_out_at_once",
@@ -190,7 +196,10 @@ impl Backfiller {
         let mut after = None;
         // Groups with failed fetches keep their dirty marks, without holding up the other groups.
         let mut failed: BTreeMap<PgKey, Failed> = BTreeMap::new();
+        // The epoch and log index of the first page, and the dirty groups that are not completely
+        // listed yet.
         let mut open: Option<((u64, u64), Vec<PgKey>)> = None;
+
         loop {
             let groups = filled.groups.clone();
             let request = MetadataRequest::ListMissing {
@@ -212,9 +221,11 @@ impl Backfiller {
                     "unexpected response to a request for missing pieces",
                 ));
             };
+
             let as_of = (epoch, as_of);
             let (begun, open) = open.get_or_insert((as_of, dirty));
             filled.groups = groups;
+
             if !pieces.is_empty() {
                 // Catch up first: a deletion still pending in the feed would remove a piece after its receipt
                 // is signed.
@@ -224,6 +235,7 @@ impl Backfiller {
                         "the commit feed has not caught up with the list of missing pieces",
                     ));
                 }
+
                 tracing::info!(disk = %disk.name, pieces = pieces.len(), "filling");
                 let (got, missed) = self.fetch_page(disk, id, (pieces, as_of)).await?;
                 filled.got.extend(got);
@@ -239,6 +251,7 @@ impl Backfiller {
                     failed.pieces.push(piece);
                 }
             }
+
             after = next;
             let mut done = self.drain_completed(open, after.as_ref());
             self.ticket_unavailable(id, &done, &mut failed).await?;
@@ -246,6 +259,7 @@ impl Backfiller {
             if !done.is_empty() {
                 self.close(id, Vec::new(), done, *begun).await?;
             }
+
             if after.is_none() {
                 return Ok(filled);
             }
@@ -263,6 +277,7 @@ impl Backfiller {
         (pieces, as_of): (Vec<MissingPiece>, (u64, u64)),
     ) -> Result<(BTreeSet<PgKey>, Vec<(MissingPiece, bool)>), RpcError> {
         let (fetched, missed) = self.fetch_all(disk, pieces).await?;
+
         // If the slot has moved meanwhile, the piece stays staged until the next reconciliation scan.
         let known = self.map.get();
         let new = fetched
@@ -272,6 +287,7 @@ impl Backfiller {
         let got = new
             .filter_map(|r| self.group_of(r.pool, &r.chunk))
             .collect();
+
         let receipts: Vec<SignedReceipt> =
             fetched.into_iter().map(|(receipt, _)| receipt).collect();
         let ours = |r: &&SignedReceipt| {
@@ -284,6 +300,7 @@ impl Backfiller {
             .filter(ours)
             .map(|r| committed(r, id))
             .collect();
+
         // Only committed chunks are listed as missing, so mark the pieces live. Do so before closing the
         // tickets, or a range comparison in between would report them missing.
         disk.follow(committed, None);
@@ -308,6 +325,7 @@ impl Backfiller {
             let Some(Failed { pieces, .. }) = failed.get(group).filter(few) else {
                 continue;
             };
+
             tracing::warn!(
                 name: "pieces_that_can_t_be_had_are_set_aside",
                 pieces = pieces.len(),
@@ -335,11 +353,13 @@ impl Backfiller {
         let Some(next) = next else {
             return std::mem::take(open);
         };
+
         let topology = self.map.get().topology;
         let listed = |&(pool, pg): &PgKey| {
             let bits = topology.pools.get(&pool).map(|t| t.pool.pg_bits);
             bits.is_some_and(|bits| (pool, pg.range(bits).1) <= (next.pool, next.chunk))
         };
+
         let (done, left) = std::mem::take(open).into_iter().partition(listed);
         *open = left;
         done
@@ -378,6 +398,8 @@ impl Backfiller {
             .map(|(group, _)| group)
     }
 
+    /// Closes the repair tickets that `receipts` cover, and clears the dirty marks of the groups in
+    /// `clean`.
     async fn close(
         &self,
         disk: DiskId,
@@ -408,6 +430,7 @@ impl Backfiller {
         let mut running = JoinSet::new();
         let mut under_way = 0;
         let mut waiting = pieces.into_iter().peekable();
+
         loop {
             while running.len() < self.load.fetches(PARALLEL, Instant::now())
                 && let Some(piece) = waiting
@@ -415,18 +438,21 @@ impl Backfiller {
             {
                 let places = places(piece.length);
                 under_way += places;
+
                 let backfiller = self.clone();
                 let disk = disk.clone();
                 running.spawn_boxed(async move {
                     let Some(turn) = backfiller.limiter.next(&backfiller.load, places).await else {
                         return (places, Err((piece, false)));
                     };
+
                     let fetching = async {
                         let fetched = backfiller.fetch(&disk, &piece).await;
                         fetched.inspect_err(
                             |error| tracing::warn!(%error, chunk = %piece.chunk, "failed to fetch piece"),
                         )
                     };
+
                     let task = backfiller.task(&disk, &piece);
                     let fetched = turn.spend(fetching.instrument(task)).await;
                     if fetched.is_ok() {
@@ -436,6 +462,7 @@ impl Backfiller {
                     (places, fetched)
                 });
             }
+
             // While clients are active only one fetch runs. Wake up periodically, so that more can start once
             // they go idle, even if that fetch hangs.
             let ended = if waiting.peek().is_some() && running.len() < PARALLEL {
@@ -446,6 +473,7 @@ impl Backfiller {
             } else {
                 running.join_next().await
             };
+
             match ended {
                 Some(Ok((places, fetched))) => {
                     under_way -= places;
@@ -462,6 +490,7 @@ impl Backfiller {
     }
 }
 
+/// Builds the feed item that marks the receipt's piece as live on disk `own`.
 fn committed(receipt: &SignedReceipt, own: DiskId) -> FeedItem {
     let chunk = PoolChunk {
         pool: receipt.receipt.pool,

@@ -60,6 +60,7 @@ pub(crate) struct Index {
     early: Option<HashMap<PoolChunk, (u64, Position)>>,
     /// Segment and offset of the last indexed record.
     pub(crate) end: (u64, u64),
+    /// The upload fence: uploads that started before this time can never commit.
     pub(crate) fenced_before_ms: u64,
 }
 
@@ -67,13 +68,15 @@ impl Index {
     /// Opens the index. Also returns the journal position at which replay must resume; `None` means from the
     /// start.
     pub(crate) fn open(folder: &Path) -> Result<(Self, Option<Position>), StoreError> {
-        // Releases up to 0.2.0 keep a sled database here, also after a downgrade.
+        // Releases up to 0.2.0 keep a sled database in `db`, and create one after a downgrade. If
+        // it exists, rebuild the index.
         if !folder.join("db").exists()
             && let Some(store) = LsmStore::open_trusted(folder)
             && let Ok(opened) = Self::load(Arc::new(Buffered::new(store)))
         {
             return Ok(opened);
         }
+
         Self::load(Arc::new(Buffered::new(LsmStore::create_anew(folder)?)))
     }
 
@@ -84,6 +87,7 @@ impl Index {
             .map(|(pieces, bytes)| Counts { pieces, bytes })
             .unwrap_or_default();
         let fenced_before_ms = pair(FENCE_KEY)?.map_or(0, |p| p.0);
+
         let mut live_bytes = BTreeMap::new();
         for (key, value) in store.scan(&[SEGMENTS], None, usize::MAX)? {
             let segment = key
@@ -92,6 +96,7 @@ impl Index {
                 .map(u64::from_be_bytes);
             live_bytes.extend(segment.zip(decode_pair(&value).map(|p| p.0)));
         }
+
         let reader = IndexReader(store);
         let touched = BTreeSet::new();
         let early = Some(HashMap::new());
@@ -114,6 +119,7 @@ impl Index {
     pub(crate) fn clear(&mut self) -> Result<(), StoreError> {
         self.reader.0.clear()?;
         (*self, _) = Self::load(self.reader.0.clone())?;
+
         let mut batch = IndexBatch::default();
         self.set_lost(&mut batch, true);
         self.apply(batch)
@@ -142,6 +148,7 @@ impl Index {
             .filter_map(|(key, _)| parse_key(key))
     }
 
+    /// Returns a piece's entry in any state, including the changes pending in `batch`.
     pub(crate) fn held(
         &self,
         batch: &IndexBatch,
@@ -171,6 +178,7 @@ impl Index {
                 self.apply_tombstone(batch, &tombstone.key, tombstone.up_to)?
             }
         }
+
         self.reach(batch, position);
         Ok(())
     }
@@ -230,6 +238,7 @@ impl Index {
                     .map_or(0, |e| e.0),
             ),
         };
+
         let row_version = header.shard.map_or(0, |_| header.row_version);
         let located = PieceLocation {
             position,
@@ -239,6 +248,7 @@ impl Index {
             row_version,
             state,
         };
+
         self.count(&located);
         self.put(
             batch,
@@ -261,6 +271,7 @@ impl Index {
     ) -> Result<bool, StoreError> {
         let key = header.key();
         let mark = header.upload.started_ms();
+
         match self.held(batch, &key)? {
             Some(mut held) if held.located.state != PieceState::Trash => {
                 if mark > held.held_until_ms {
@@ -308,10 +319,12 @@ impl Index {
         if !trash {
             self.discount(&held.located);
         }
+
         held.located.position = to;
         if !trash {
             self.count(&held.located);
         }
+
         self.put(batch, key, held);
         Ok(())
     }
@@ -326,6 +339,7 @@ impl Index {
         let Some(mut held) = held.filter(|h| h.located.state != PieceState::Trash) else {
             return Ok(false);
         };
+
         if held.located.state != PieceState::Live {
             held.located.state = PieceState::Live;
             self.put(batch, key, held);
@@ -345,6 +359,7 @@ impl Index {
         let Some(mut held) = self.held(batch, key)? else {
             return Ok(None);
         };
+
         match held.located.state {
             PieceState::Trash => return Ok(None),
             _ if held.held_until_ms < self.fenced_before_ms => {
@@ -353,6 +368,7 @@ impl Index {
             PieceState::Staged => return Ok(None),
             PieceState::Live => held.located.state = PieceState::Staged,
         }
+
         self.put(batch, key, held);
         Ok(None)
     }
@@ -385,12 +401,14 @@ impl Index {
         {
             early.remove(key);
         }
+
         let Some(held) = self.held(batch, key)? else {
             return Ok(());
         };
         if held.located.position > up_to {
             return Ok(());
         }
+
         if held.located.state != PieceState::Trash {
             self.discount(&held.located);
         }
@@ -428,17 +446,20 @@ impl Index {
         batch.0.insert(segment_key(segment), None);
     }
 
+    /// Writes `batch` atomically, together with the updated counts and live bytes.
     pub(crate) fn apply(&mut self, batch: IndexBatch) -> Result<(), StoreError> {
         let IndexBatch(mut changes) = batch;
         if changes.is_empty() {
             return Ok(());
         }
+
         let Counts { pieces, bytes } = self.counts;
         changes.insert(COUNTS_KEY.to_vec(), Some(encode_pair(pieces, bytes)));
         for segment in std::mem::take(&mut self.touched) {
             let live_bytes = self.live_bytes.get(&segment).map(|&n| encode_pair(n, 0));
             changes.insert(segment_key(segment), live_bytes);
         }
+
         self.reader.0.apply(&changes)
     }
 

@@ -6,7 +6,8 @@ use std::thread::JoinHandle;
 use super::index::IndexReader;
 use super::stats::DiskStats;
 
-/// Dropping it waits for the flushes in progress: one periodic flush at most, and one for the compactor.
+/// Runs index flushes in the background. On drop, waits for the flushes in progress: at most one
+/// periodic flush and one for the compactor.
 pub(super) struct IndexFlusher {
     index: IndexReader,
     stats: Arc<DiskStats>,

@@ -26,7 +26,8 @@ use super::stats::DiskStats;
 const BATCH: usize = 512;
 /// Interval between index flushes, which bounds how much of the journal the next start must replay.
 const FLUSH_EVERY: Duration = Duration::from_secs(5);
-/// Pieces from which the engine alone decides when to flush. Every few flushes rewrite up to 64 MiB of such an index.
+/// Number of pieces at which periodic flushes stop and the database engine alone decides when to
+/// flush. In an index this large, every few flushes rewrite up to 64 MiB.
 const LARGE_INDEX: u64 = 100_000;
 
 /// A piece's relocation by compaction.
@@ -72,6 +73,7 @@ pub(super) enum IndexOp {
     Stop,
 }
 
+/// State of a disk's index writer thread.
 pub(super) struct IndexWriter {
     pub(super) index: Index,
     pub(super) journal: Arc<Journal>,
@@ -133,10 +135,12 @@ impl IndexWriter {
     pub(super) fn run(mut self, queue: &mpsc::Receiver<IndexOp>) {
         let mut flushed = Instant::now();
         self.retry_tombstones();
+
         while let Ok(first) = queue.recv() {
             let mut works = vec![first];
             works.extend(queue.try_iter().take(BATCH - 1));
             let stop = works.iter().any(|w| matches!(w, IndexOp::Stop));
+
             let mut replies = Replies::default();
             let outcome = self.take_guarded(works, &mut replies);
             self.answer(replies, &outcome);
@@ -144,6 +148,7 @@ impl IndexWriter {
             if stop {
                 return;
             }
+
             // No timer is needed: the commit feed wakes this thread every second.
             if flushed.elapsed() >= FLUSH_EVERY {
                 if self.index.counts.pieces < LARGE_INDEX {
@@ -166,6 +171,7 @@ impl IndexWriter {
                 }
             }
         }
+
         for sender in replies.moves {
             let _ = sender.send(());
         }
@@ -185,6 +191,7 @@ impl IndexWriter {
                 "the index is unusable after an earlier failure".into(),
             ));
         }
+
         let taking = std::panic::AssertUnwindSafe(|| self.take(works, replies));
         let outcome = std::panic::catch_unwind(taking)
             .unwrap_or_else(|_| Err(StoreError("the index panicked".into())));
@@ -198,6 +205,7 @@ impl IndexWriter {
             self.index.reader().distrust();
             self.tombstones.clear();
         }
+
         outcome
     }
 
@@ -234,6 +242,7 @@ impl IndexWriter {
                 } else {
                     let _ = due.sender.send(Ok(None));
                 }
+
                 index.enter(batch, &Entry::Stamp(header), position, 0)?;
             }
             IndexOp::Feed(own, items, position) => {
@@ -284,6 +293,7 @@ impl IndexWriter {
                     );
                     self.stats.add_corrupt(*chunk);
                 }
+
                 if there && self.stats.take_replaced(chunk) {
                     self.report_replaced(chunk)?;
                 }
@@ -315,9 +325,12 @@ impl IndexWriter {
         Ok(())
     }
 
+    /// Marks the committed pieces among `asked` as live. Releases the others, unless deletion is on
+    /// hold.
     fn reconcile(&mut self, asked: &[PoolChunk], known: &PiecesKnown) -> Result<(), StoreError> {
         self.index
             .set_fence(&mut self.batch, known.fenced_before_ms);
+
         let committed: std::collections::HashSet<&PoolChunk> = known.committed.iter().collect();
         for key in asked {
             if committed.contains(key) {
@@ -344,6 +357,7 @@ impl IndexWriter {
             .index
             .changed_between(&self.batch, pool, (low, high))
             .collect();
+
         let mut after = None;
         loop {
             let page =
@@ -356,6 +370,7 @@ impl IndexWriter {
                 break;
             }
         }
+
         // Use the current batch, so that the release is atomic with the feed position and never applied
         // twice.
         keys.iter().try_for_each(|key| self.release(key))
@@ -403,6 +418,7 @@ impl IndexWriter {
             self.index
                 .moved(&mut self.batch, &done.key, done.from, to)?;
         }
+
         if is_dead {
             let copied = done.to.unwrap_or(done.from);
             // If the piece was stored again during the move, the tombstone must cover only the old record.
@@ -432,6 +448,7 @@ impl IndexWriter {
                 });
             }
         }
+
         self.write_tombstones();
     }
 
@@ -446,6 +463,7 @@ impl IndexWriter {
                 ..Record::default()
             };
             let records = tombstones.iter().map(record).collect();
+
             let work = self.work.clone();
             self.journal.append_maintenance(
                 records,
@@ -464,6 +482,7 @@ impl IndexWriter {
                 },
             );
         }
+
         self.tombstones.clear();
     }
 }

@@ -54,6 +54,7 @@ impl KnownFolders {
             }
             read => read?,
         };
+
         let OnDisk { version, disks } = serde_json::from_slice(&bytes)?;
         if version != VERSION {
             let found = format!("{FILE} has unsupported format version {version}");
@@ -81,6 +82,7 @@ impl KnownFolders {
         if self.of(disk) == Some(&place) {
             return Ok(());
         }
+
         self.disks.insert(disk.path.clone(), place);
         let on_disk = OnDisk {
             version: VERSION,
@@ -119,6 +121,7 @@ mod tests {
         let there = disk(Path::new("/b"));
         let mut places = KnownFolders::load(folder.path()).unwrap();
         assert_eq!(places.of(&here), None);
+
         places.record(&here, Incarnation([1; 16])).unwrap();
         places.record(&here, Incarnation([2; 16])).unwrap();
         let again = KnownFolders::load(folder.path()).unwrap();
@@ -127,6 +130,7 @@ mod tests {
             Some(Incarnation([2; 16]))
         );
         assert_eq!(again.of(&there), None);
+
         std::fs::write(folder.path().join(FILE), "{").unwrap();
         assert!(KnownFolders::load(folder.path()).is_err());
     }

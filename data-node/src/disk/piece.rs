@@ -84,6 +84,7 @@ impl PieceHeader {
                 })
             }
         };
+
         Some(Self {
             pool: PoolId(u16::from_le_bytes(*pool)),
             chunk: ChunkId(*chunk),
@@ -118,6 +119,7 @@ impl Tombstone {
         let (chunk, rest) = rest.split_first_chunk::<32>()?;
         let (segment, rest) = rest.split_first_chunk::<8>()?;
         let offset: &[u8; 8] = rest.try_into().ok()?;
+
         let key = PoolChunk {
             pool: PoolId(u16::from_le_bytes(*pool)),
             chunk: ChunkId(*chunk),
@@ -169,6 +171,7 @@ mod tests {
         let bytes = header.encode();
         assert_eq!((bytes.len(), header.digest()), (HEADER, [7; 32]));
         assert_eq!(PieceHeader::decode(&bytes), Some(header));
+
         let shard = Shard {
             digest: [3; 32],
             chunk_length: 1 << 20,
@@ -188,6 +191,7 @@ mod tests {
             Entry::decode(KIND_STAMP, &bytes),
             Some(Entry::Stamp(header))
         );
+
         let up_to = Position {
             segment: 7,
             offset: 1 << 33,
@@ -201,6 +205,7 @@ mod tests {
             Entry::decode(KIND_TOMBSTONE, &end),
             Some(Entry::Tombstone(tombstone))
         );
+
         for (kind, bytes) in [
             (KIND_PIECE, bytes),
             (KIND_COPY, long),

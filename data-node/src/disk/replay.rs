@@ -23,7 +23,8 @@ fn affects(damage: &Damage<'_>, at: Position) -> bool {
     }
 }
 
-/// Opens the journal and replays it into the index.
+/// Opens the journal and replays it into the index. `covered` is the last record that the index
+/// already has.
 ///
 /// Corrupt pieces are skipped and queued for reporting. Damage that cannot be attributed to a piece sets the
 /// disk's data loss flag, so that all its placement groups are rechecked.
@@ -40,10 +41,13 @@ pub(super) fn replay(
     let mut lost = false;
     let mut has_covered = false;
     let mut is_covered_damaged = false;
-    // The damage and the stamps that a replay finds are stored only at its end, so a full one must not be resumed.
+
+    // Damage and early stamps are stored only when the replay ends, so an interrupted full replay
+    // must start over.
     if covered.is_none() {
         index.reader().set_trusted(false);
     }
+
     let damaged = |damage: Damage<'_>| {
         tracing::error!(
             name: "a_damaged_place_in_the_disk_s_journal",
@@ -61,14 +65,17 @@ pub(super) fn replay(
             Damage::Gap { .. } | Damage::Retired(_) => lost = true,
         }
     };
+
     let replay = |found: wmall_journal::Found<'_>| {
         let entry = Entry::decode(found.kind, found.meta);
         let entry = entry
             .ok_or_else(|| format!("unknown or malformed journal record of kind {}", found.kind))?;
+
         has_covered |= covered == Some(found.position);
         if covered.is_some_and(|c| found.position <= c) {
             return Ok(());
         }
+
         let entered = index.enter(&mut batch, &entry, found.position, found.payload_length);
         entered.map_err(|e| e.to_string())?;
         waiting += 1;
@@ -80,6 +87,7 @@ pub(super) fn replay(
         }
         Ok(())
     };
+
     let journal = Journal::open_damaged(disk.clone(), options.clone(), replay, damaged)?;
     let there = journal.segments();
     let is_retired = |segment| !there.contains(&segment) && there.last() > Some(&segment);
@@ -98,6 +106,7 @@ pub(super) fn replay(
             stats,
         );
     }
+
     for (key, position) in corrupt {
         stats.add_corrupt(key);
         // The piece becomes trash; the index writer appends its tombstone at startup.
@@ -111,6 +120,7 @@ pub(super) fn replay(
     if lost {
         index.set_lost(&mut batch, true);
     }
+
     // A segment may have been deleted without the index recording it.
     let gone: Vec<u64> = index
         .live_bytes
@@ -120,6 +130,7 @@ pub(super) fn replay(
         .collect();
     gone.into_iter()
         .for_each(|segment| index.forget_segment(&mut batch, segment));
+
     index.apply(batch)?;
     index.replayed();
     if covered.is_none() {

@@ -1,4 +1,5 @@
-//! The shards that are being written. The index does not have them yet, so it cannot protect them from a different shard.
+//! Tracks the shards that are being written. They are not indexed yet, so the index cannot stop a
+//! different shard from overwriting them.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -16,7 +17,7 @@ type Writes = HashMap<(PoolChunk, u8), (PieceDigest, usize)>;
 #[derive(Default)]
 pub(crate) struct ShardsInFlight(Mutex<Writes>);
 
-/// Keeps different shards out of a slot until it is dropped.
+/// Guard for a write in progress. While it exists, a different shard for the same slot is rejected.
 pub(crate) struct ShardWrite<'a> {
     all: &'a ShardsInFlight,
     key: (PoolChunk, u8),
@@ -27,7 +28,9 @@ impl ShardsInFlight {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Call this before looking the piece up. A replica needs no guard.
+    /// Registers the write of a shard, or fails if the slot is receiving a different shard. Returns
+    /// `None` for a replica, which needs no guard. Call this before looking the piece up in the
+    /// index.
     pub(crate) fn begin(&self, header: &PieceHeader) -> Result<Option<ShardWrite<'_>>, RpcError> {
         let Some(shard) = header.shard else {
             return Ok(None);

@@ -22,9 +22,10 @@ pub(super) type ReceiptSender = oneshot::Sender<Result<Option<SignedReceipt>, Rp
 /// Whether the receipt for a shard may share its signature with others, which makes the receipt longer.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum ShardSignature {
-    /// The commit of a large file may carry sixteen receipts for each chunk, and has no room for longer ones.
+    /// One signature per receipt. The commit of a large file may carry sixteen receipts for each
+    /// chunk, and has no room for longer receipts.
     Single,
-    /// For a batch, whose files have one chunk each.
+    /// Receipts may share a signature. Used for a batch of files that have one chunk each.
     Shared,
 }
 
@@ -92,7 +93,7 @@ impl DiskSigner {
         Ok(self.receipt(header, length)?.sign(&self.cluster, &self.key))
     }
 
-    /// Signs and delivers a batch of receipts. Those for replicas always share signatures.
+    /// Signs and delivers a batch of receipts. Receipts for replicas always share signatures.
     pub(super) fn sign_and_send(&self, due: Vec<DueReceipt>) {
         let mut batches: Vec<Vec<DueReceipt>> = Vec::new();
         for one in due {
@@ -110,6 +111,7 @@ impl DiskSigner {
                 _ => batches.push(vec![one]),
             }
         }
+
         for batch in batches {
             let receipts: Result<Vec<Receipt>, RpcError> = batch
                 .iter()

@@ -24,6 +24,7 @@ pub(super) fn count(folder: &Path) -> io::Result<u64> {
         }
         read => read?.trim().parse().unwrap_or(0),
     };
+
     let now = before.saturating_add(1);
     set(folder, now)?;
     Ok(now)
@@ -45,8 +46,10 @@ mod tests {
             (count(folder.path()).unwrap(), count(folder.path()).unwrap()),
             (1, 2)
         );
+
         set(folder.path(), 70).unwrap();
         assert_eq!(count(folder.path()).unwrap(), 71);
+
         for junk in [&b"junk"[..], b"\xff\xfe"] {
             fs::write(folder.path().join(FILE), junk).unwrap();
             assert_eq!(count(folder.path()).unwrap(), 1);

@@ -1,9 +1,10 @@
 //! A disk's counters and status flags, readable without involving its threads, and its queues of problems to
 //! report.
 //!
-//! `corrupt` holds the bad or missing pieces that the disk found itself (by scrub, compaction, replay or the
-//! commit feed). `asked` holds the missing pieces that callers requested. The heartbeat loop reports both
-//! (`heartbeat.rs`), and the metadata nodes decide which become repair tickets.
+//! One queue holds the bad or missing pieces that the disk found itself (by scrub, compaction,
+//! replay or the commit feed). Another holds the missing pieces that callers requested. The
+//! heartbeat loop reports both (`heartbeat.rs`), and the metadata nodes decide which become repair
+//! tickets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -48,6 +49,7 @@ pub(super) struct DiskStats {
     corrupt: Mutex<Vec<PoolChunk>>,
     /// Shards that replaced a different shard for which a receipt had been issued.
     replaced: Mutex<BTreeSet<PoolChunk>>,
+    /// Pieces whose digest the metadata nodes must compare with the committed digest.
     doubted: Mutex<Vec<DoubtedPiece>>,
     /// Missing pieces that were requested, each with the name of the caller.
     asked: Mutex<BTreeMap<PoolChunk, NodeName>>,
@@ -194,6 +196,7 @@ mod tests {
     fn requested_piece_reports_are_bounded_and_never_flag_data_loss() {
         let stats = DiskStats::default();
         let name = |n: u32| NodeName::new(format!("user-{n}")).unwrap();
+
         (0..1000).for_each(|n| stats.add_asked(key(n), &name(0)));
         stats.add_asked(key(5000), &name(1));
         assert_eq!(
@@ -201,6 +204,7 @@ mod tests {
             MAX_ASKED_BY_ONE + 1,
             "one caller has its share"
         );
+
         for caller in 0..100 {
             (0..100).for_each(|n| stats.add_asked(key(caller * 100 + n), &name(caller)));
         }
@@ -209,6 +213,7 @@ mod tests {
             !stats.lost() && stats.take_asked().is_empty(),
             "no groups are looked through for it"
         );
+
         stats.add_asked(key(7), &name(1));
         stats.add_asked(key(7), &name(2));
         assert_eq!(
@@ -222,6 +227,7 @@ mod tests {
         let stats = DiskStats::default();
         (0..MAX_CORRUPT as u32).for_each(|n| stats.add_corrupt(key(n)));
         assert!(!stats.lost());
+
         stats.add_corrupt(key(1 << 30));
         assert!(stats.lost());
         assert_eq!(stats.take_corrupt(1000).len(), 1000);

@@ -124,6 +124,7 @@ fn segment_size(config: &DiskConfig) -> u64 {
 pub(crate) fn open_files(config: &DiskConfig) -> u64 {
     const EXTRA_FILES: u64 = 32;
     const MAX_OPEN_TABLES: u64 = 256;
+
     let can_have = volume::size(&config.path).unwrap_or(u64::MAX);
     let segments = config
         .max_bytes
@@ -138,6 +139,7 @@ impl DiskStore {
         let superblock = Superblock::load(&config.path)?;
         let lock = FolderLock::acquire(&config.path)?;
         let (index, replay_from) = Index::open(&config.path.join("index"))?;
+
         // Compacting the index writes new tables before it deletes the old ones.
         let for_index = (config.max_bytes >> 10).min(256 << 20);
         let disk = RealDisk::open(config.path.join("segments"))?
@@ -145,6 +147,7 @@ impl DiskStore {
         #[cfg(feature = "testing")]
         let disk = crate::injected::InjectedDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));
+
         let segment_bytes = segment_size(config);
         let nonce = |_| wmall_runtime::random::bytes();
         let parts = DiskParts {
@@ -159,6 +162,7 @@ impl DiskStore {
         let mut store = Self::assemble(config, parts)?;
         store._lock = Some(lock);
         store.starts = AtomicU64::new(starts::count(&config.path)?);
+
         store.start_compactor(Ballast::new(
             config.path.clone(),
             segment_bytes,
@@ -167,6 +171,7 @@ impl DiskStore {
         Ok(store)
     }
 
+    /// Replays the journal and starts the index writer, but not the compactor.
     fn assemble(config: &DiskConfig, parts: DiskParts) -> Result<Self, DiskError> {
         let DiskParts {
             superblock,
@@ -177,6 +182,7 @@ impl DiskStore {
             segment_bytes,
             nonce,
         } = parts;
+
         let options = Options {
             identity: superblock.incarnation.0,
             nonce,
@@ -187,11 +193,13 @@ impl DiskStore {
             replay_from,
             name: format!("disk-{}", config.name),
         };
+
         let stats = Arc::new(DiskStats::default());
         let journal = Arc::new(replay(disk, options, &mut index, replay_from, &stats)?);
         let reader = index.reader();
         stats.set(&index);
         stats.set_lost(reader.lost()?);
+
         let (work, queue) = mpsc::channel();
         let signer = Arc::new(DiskSigner::new(cluster, &superblock));
         let index_writer = IndexWriter::new(
@@ -204,6 +212,7 @@ impl DiskStore {
         let index_writer = std::thread::Builder::new()
             .name(format!("index-{}", config.name))
             .spawn(move || index_writer.run(&queue))?;
+
         Ok(Self {
             name: config.name.to_string(),
             config: config.clone(),
@@ -282,10 +291,12 @@ impl DiskStore {
         let segments = self.journal.segments();
         let live = self.stats.live_bytes();
         let segment_bytes = segments.iter().map(of).sum();
+
         // Skip the active segment: its dead bytes count only once it is sealed.
         let full = segments.split_last().map_or(&[][..], |(_, full)| full);
         let dead = |n: &u64| of(n).saturating_sub(live.get(n).copied().unwrap_or(0));
         let dead_bytes = full.iter().map(dead).sum();
+
         let reserved_bytes = segment_size(&self.config);
         let failed = self.journal.fenced().is_some() || self.stats.failed();
         Usage {
@@ -385,6 +396,7 @@ impl Drop for DiskStore {
         if let Some(thread) = self.compactor.take() {
             let _ = thread.join();
         }
+
         let _ = self.work.send(IndexOp::Stop);
         if let Some(thread) = self.index_writer.take() {
             let _ = thread.join();

@@ -121,6 +121,7 @@ impl Superblock {
             source,
         };
         fs::create_dir_all(folder).map_err(failed)?;
+
         let ours = |e: &fs::DirEntry| {
             let named = e.file_name() == UNFINISHED
                 || topology_file::FILES
@@ -133,6 +134,7 @@ impl Superblock {
         if entries.any(|e| foreign(&e)) {
             return Err(FormatError::NotEmpty(folder.display().to_string()));
         }
+
         let incarnation = Incarnation(wmall_runtime::random::bytes());
         let seed: [u8; 32] = wmall_runtime::random::bytes();
         let check = OnDisk::check(&incarnation, &seed);
@@ -142,6 +144,7 @@ impl Superblock {
             signing_key: to_hex(&seed),
             check,
         };
+
         let mut text = serde_json::to_vec_pretty(&on_disk).map_err(|e| failed(e.into()))?;
         text.push(b'\n');
         write_durably(folder, FILE, &text, 0o600).map_err(failed)?;
@@ -167,6 +170,7 @@ impl Superblock {
                 });
             }
         };
+
         let damaged = |why: String| FormatError::Damaged {
             path: shown.clone(),
             why,
@@ -186,6 +190,7 @@ impl Superblock {
                 on_disk.version
             )));
         }
+
         let seed: [u8; 32] = parse_hex(&on_disk.signing_key)
             .ok_or_else(|| damaged("the signing key is malformed".into()))?;
         if on_disk.check != OnDisk::check(&on_disk.incarnation, &seed) {
@@ -212,6 +217,7 @@ mod tests {
                 Superblock::load(folder.path()),
                 Err(FormatError::NotFormatted(_))
             ));
+
             let made = Superblock::format(folder.path()).unwrap();
             assert_eq!(
                 Superblock::load(folder.path()).unwrap().incarnation,
@@ -223,18 +229,21 @@ mod tests {
             ));
             fs::remove_file(folder.path().join(FILE)).unwrap();
         }
+
         fs::write(folder.path().join(UNFINISHED), "").unwrap();
         fs::write(folder.path().join("thesis.txt"), "mine").unwrap();
         assert!(matches!(
             Superblock::format(folder.path()),
             Err(FormatError::NotEmpty(_))
         ));
+
         // A leftover copy of the cluster map in an empty mount point does not prevent formatting.
         let mount_point = tempfile::tempdir().unwrap();
         for file in topology_file::FILES {
             fs::write(mount_point.path().join(file), "any").unwrap();
         }
         Superblock::format(mount_point.path()).unwrap();
+
         // A directory with the temporary file's name counts as foreign content.
         let foreign = tempfile::tempdir().unwrap();
         fs::create_dir(foreign.path().join(UNFINISHED)).unwrap();

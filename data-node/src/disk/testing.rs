@@ -56,6 +56,7 @@ fn written() -> Arc<SimDisk> {
     let Ok(journal) = Journal::open(disk.clone(), options(), |_| Ok(())) else {
         return disk;
     };
+
     let mut records: Vec<Record> = (0..8)
         .map(|n| record(KIND_PIECE, header(n, 1).encode(), vec![n; 200]))
         .collect();
@@ -70,6 +71,7 @@ fn written() -> Arc<SimDisk> {
         up_to,
     };
     records.push(record(KIND_TOMBSTONE, tombstone.encode(), Vec::new()));
+
     for record in records {
         let _ = journal.append_and_wait(vec![record]);
     }
@@ -81,6 +83,7 @@ fn started(disk: Arc<SimDisk>) -> Option<Vec<String>> {
     let (mut index, covered) = Index::load(Arc::new(MemoryStore::default())).ok()?;
     let journal = replay(disk, options(), &mut index, covered, &DiskStats::default()).ok()?;
     drop(journal);
+
     let reader = index.reader();
     let pieces = reader.pieces(None, usize::MAX).unwrap_or_default();
     let shown = pieces
@@ -100,6 +103,7 @@ pub fn scan_any_segment(at: u16, junk: &[u8]) {
             .write_at(&[Bytes::copy_from_slice(junk)], at)
             .and_then(|()| file.sync_all());
     }
+
     let first = started(disk.clone());
     let second = started(disk);
     assert_eq!(first, second, "the second replay gave a different result");

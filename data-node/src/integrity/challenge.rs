@@ -27,6 +27,7 @@ pub(crate) fn answer(
             key.chunk, disk.name
         ))
     };
+
     let mut before = None;
     for _ in 0..MAX_RELOCATION_RETRIES {
         let located = disk.locate(&key)?.ok_or_else(missing)?;
@@ -34,12 +35,14 @@ pub(crate) fn answer(
         if !located.fits(challenge.slot) {
             return Err(missing());
         }
+
         let piece = disk.read(&located, 0, located.length as usize);
         if let Err(error) = &piece
             && IoFault::of(error) == IoFault::Process
         {
             return Err(starved(error));
         }
+
         let good = piece
             .ok()
             .filter(|piece| *blake3::hash(piece).as_bytes() == located.digest(&key));
@@ -60,11 +63,14 @@ pub(crate) fn answer(
                 proof,
             });
         }
+
+        // Two failures at the same position mean that the piece is corrupt and was not just moved.
         if before == Some(located.position) {
             break;
         }
         before = Some(located.position);
     }
+
     let reason = format!(
         "disk {}: the piece of chunk {} is corrupt",
         disk.name, key.chunk

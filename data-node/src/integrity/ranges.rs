@@ -120,6 +120,7 @@ impl Ranges {
         self.compare_all(disk)
             .instrument(wmall_traces::task("comparison", Some(&disk.name), None))
             .await;
+
         let mut at: Option<Range> = None;
         loop {
             tokio::time::sleep(self.every).await;
@@ -130,6 +131,7 @@ impl Ranges {
             let Some((range, slot)) = next_group(&topology, id, at.as_ref()) else {
                 continue;
             };
+
             at = Some(range.clone());
             if let Err(error) = self.compare(disk, (id, slot), range).await {
                 tracing::debug!(
@@ -154,6 +156,7 @@ impl Ranges {
                 None => tokio::time::sleep(SETTLING).await,
             }
         };
+
         let mut pass = Pass::new(&self.map.get().topology, id);
         let begun = Instant::now();
         let groups = pass.0.len();
@@ -170,6 +173,7 @@ impl Ranges {
                     );
                     Compared::Unready
                 });
+
             pass.record(compared);
             let rest = match compared {
                 Compared::Checked => (asked.elapsed() * REST_FACTOR).max(LEAST_REST),
@@ -177,6 +181,7 @@ impl Ranges {
             };
             tokio::time::sleep(rest.min(self.every)).await;
         }
+
         tracing::info!(
             name: "compared_after_the_start",
             disk = %disk.name, groups, took = ?begun.elapsed(),
@@ -184,6 +189,7 @@ impl Ranges {
         );
     }
 
+    /// Compares one placement group with the metadata, splitting the ranges that differ.
     async fn compare(
         &self,
         disk: &Arc<DiskStore>,
@@ -203,6 +209,7 @@ impl Ranges {
                     Compared::Unready
                 });
             };
+
             match self
                 .metadata
                 .call(&MetadataRequest::CheckRange(claim).into())
@@ -227,6 +234,7 @@ impl Ranges {
                 }
             }
         }
+
         Ok(if open.is_empty() {
             outcome
         } else {
@@ -262,6 +270,7 @@ impl Ranges {
             };
             self.metadata.call(&report.into()).await?;
         }
+
         let wanted: BTreeSet<_> = wanted.iter().collect();
         let surplus: Vec<PoolChunk> = live
             .iter()
@@ -311,6 +320,7 @@ async fn take(
         let Some(feed) = before.filter(|_| before == store.feed_position()) else {
             return Ok(None);
         };
+
         let mut sum = RangeSum::default();
         live.iter().for_each(|chunk| sum.add(chunk));
         Ok(Some((
@@ -323,6 +333,7 @@ async fn take(
             live.into_iter().collect(),
         )))
     };
+
     wmall_tasks::blocking(taking)
         .await
         .map_err(RpcError::internal)?
@@ -384,6 +395,7 @@ mod tests {
             row(7, [1, 3], None),
             row(8, [1, 2], Some(5)),
         ];
+
         let pool = Pool {
             id: PoolId(1),
             name: "p".parse().unwrap(),
@@ -411,6 +423,7 @@ mod tests {
             pass.record(Compared::Checked);
         }
         assert_eq!(seen, [2, 0]);
+
         let third: Vec<u8> = Pass::new(&topology(), DiskId(3))
             .0
             .iter()

@@ -72,6 +72,7 @@ impl Scrubber {
         let _frame = Frame::enter("scrub");
         let path = place_file(&disk.config.path);
         let mut place = load(&path);
+
         while !shutdown.is_requested() {
             self.metrics.pass(&disk.name, place.begun_ms, now_ms());
             let begun = Instant::now();
@@ -97,6 +98,7 @@ impl Scrubber {
                 }
                 None => LONGEST_PAUSE.min(self.pass).max(SHORTEST_PASS),
             };
+
             disk.scrub_late_ms
                 .store(self.late_ms(place.begun_ms), Ordering::Relaxed);
             tracing::trace!(took = ?begun.elapsed(), "scrubbed a page of pieces");
@@ -124,6 +126,7 @@ impl Scrubber {
             chunk,
         });
         let keys = disk.pieces(after.as_ref(), PAGE).ok()?;
+
         // Spread the pieces evenly over the target duration of the pass.
         let all = disk.usage().pieces.max(1);
         let share = self.pass.div_f64(all as f64).min(LONGEST_PAUSE);
@@ -152,6 +155,7 @@ impl Scrubber {
                 }
                 Ok(Err(_)) | Err(_) => return None,
             }
+
             place.after = Some((key.pool.0, key.chunk));
             let now = Instant::now();
             let took = now - begun;
@@ -161,6 +165,7 @@ impl Scrubber {
                 return Some(true);
             }
         }
+
         Some(keys.len() == PAGE)
     }
 }
@@ -212,6 +217,7 @@ mod tests {
         };
         save(&path, &place);
         assert_eq!(load(&path), place);
+
         for bad in [
             &b"{"[..],
             br#"{"version":9,"begun_ms":1,"after":null}"#,

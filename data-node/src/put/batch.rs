@@ -61,11 +61,13 @@ impl PutHandler {
         let total = requests.iter().map(|request| request.length as usize).sum();
         check_limit("bytes", total, MAX_DATA_BYTES)?;
         self.map.check_level(holder.role)?;
+
         // If the newer map cannot be fetched, only the chunks that need it fail.
         let known = self
             .map_for(&requests)
             .await
             .unwrap_or_else(|_| self.map.get());
+
         let room = if holder.role == Role::Data {
             &self.relay_room
         } else {
@@ -95,6 +97,7 @@ impl PutHandler {
             let bytes = data.split_to(request.length as usize);
             items.push(self.plan_chunk(&mut plan, &known, holder.role, (index, request), bytes));
         }
+
         let mut running = JoinSet::new();
         let relayed = Progress::default();
         let grace = progress::STRAGGLER_GRACE
@@ -108,6 +111,7 @@ impl PutHandler {
                 async move { reservation.track(relay(&endpoint, &target, pieces)).await };
             running.spawn_boxed(progress::inherit(relayed.track(relaying)).in_current_span());
         }
+
         for (disk, pieces) in plan.local.into_values() {
             let reservation = reservation.clone();
             let writing = async move {
@@ -122,6 +126,7 @@ impl PutHandler {
                     .in_current_span(),
             );
         }
+
         collect_receipts(running, &mut items, &relayed, grace).await;
         Ok(items
             .into_iter()
@@ -193,6 +198,7 @@ impl PutHandler {
             .or_insert((disk, Vec::new()))
             .1
             .push(((index, request.slot), piece));
+
         let outcome = PutOutcome {
             receipts: Vec::new(),
             failures,
@@ -217,6 +223,7 @@ async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> Results {
     };
     let (new, stored): (Vec<_>, Vec<_>) = pieces.into_iter().partition(is_new);
     let (ids, new): (Vec<_>, Vec<_>) = new.into_iter().unzip();
+
     let appending = async {
         if new.is_empty() {
             Vec::new()
@@ -235,6 +242,7 @@ async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> Results {
             },
         )| async move { (id, write(disk, header, (parts, crc), cold, false).await) },
     );
+
     let (appended, stamped) = join(appending, join_all(stamping)).await;
     ids.into_iter().zip(appended).chain(stamped).collect()
 }
@@ -254,12 +262,14 @@ async fn relay(
                 RELAY_TIMEOUT,
             )
             .await?;
+
         for body in bodies {
             // A node that rejects the batch stops reading, and its response has the reason.
             if call.write(body).await.is_err() {
                 break;
             }
         }
+
         match call.finish().await?.response {
             Response::PutBatch(results) if results.len() == ids.len() => Ok(results),
             _ => Err(RpcError::internal(format!(
@@ -268,6 +278,7 @@ async fn relay(
             ))),
         }
     };
+
     let receipt = |result: Result<PutOutcome, RpcError>| {
         let none = || RpcError::internal(format!("{} returned no receipt", target.node));
         result?.receipts.into_iter().next().ok_or_else(none)
@@ -310,6 +321,7 @@ async fn collect_receipts(
         let Some(results) = joined else {
             return running.detach_all();
         };
+
         for ((index, slot), result) in results.unwrap_or_default() {
             let Some(Ok(Item { outcome, .. })) = items.get_mut(index) else {
                 continue;

@@ -3,7 +3,7 @@
 use wmall_proto::grant::Pass;
 use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
 
-/// What a caller shows with a request.
+/// The read grants or the proof of possession that a caller presents with a request.
 #[derive(Default)]
 pub(super) struct Shown {
     /// One pass per chunk of the request.

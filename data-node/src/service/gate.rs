@@ -11,6 +11,8 @@ use super::call::Shown;
 use super::{Service, turn};
 
 impl Service {
+    /// Checks that the caller has a valid grant for each chunk of the request, if grants are
+    /// enforced for its role.
     pub(super) async fn admit(
         &self,
         caller: &Holder,
@@ -29,7 +31,8 @@ impl Service {
             DataRequest::ClaimPiece(claim) => {
                 return self.admit_claim(caller, claim, shown.possession).await;
             }
-            // A put has the bytes, and the role table keeps users from the other two.
+            // The sender of a put already has the bytes. The role table denies `Challenge` and
+            // `ListPieces` to users.
             DataRequest::Put(_)
             | DataRequest::PutBatch(_)
             | DataRequest::Challenge(_)
@@ -37,6 +40,7 @@ impl Service {
                 return Ok(());
             }
         };
+
         let epoch = shown
             .passes
             .iter()
@@ -46,6 +50,7 @@ impl Service {
         let Some(key) = self.grants.get(epoch).await? else {
             return Ok(());
         };
+
         if shown.passes.len() != chunks.len() {
             return Err(RpcError::new(
                 ErrorCode::Denied,
@@ -53,6 +58,7 @@ impl Service {
             )
             .hint("upgrade the client to release 0.2.0 or later"));
         }
+
         let now_ms = self.puts.now_ms();
         shown
             .passes
@@ -61,7 +67,8 @@ impl Service {
             .try_for_each(|(pass, chunk)| key.check(pass, caller, chunk, now_ms))
     }
 
-    /// A receipt lets its holder commit the chunk into a file of its own, and so read it.
+    /// Checks that the caller has the claimed piece's bytes, if grants are enforced. Otherwise the
+    /// caller could use the receipt to commit the chunk into its own file, and then read it.
     async fn admit_claim(
         &self,
         caller: &Holder,
@@ -71,6 +78,7 @@ impl Service {
         if self.grants.get(0).await?.is_none() {
             return Ok(());
         }
+
         let found = self.find(
             &PoolChunk {
                 pool: claim.pool,
@@ -82,6 +90,7 @@ impl Service {
         let (disk, piece) = found.ok_or_else(|| {
             RpcError::not_found(format!("piece of chunk {} on this node", claim.chunk))
         })?;
+
         let denied = || {
             RpcError::new(
                 ErrorCode::Denied,
@@ -89,6 +98,7 @@ impl Service {
             )
         };
         let proof = proof.ok_or_else(denied)?;
+
         let turn = turn(&self.rooms.checks, caller).await?;
         let caller = caller.clone();
         let is_proven = wmall_tasks::blocking(move || {

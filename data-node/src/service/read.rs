@@ -44,12 +44,14 @@ impl Service {
             chunk: request.chunk,
         };
         self.deny(&key)?;
+
         let found = self.find(&key, request.disk, request.slot)?;
         let missing = || {
             self.report_if_ours(&holder.name, key, request.disk, request.slot);
             RpcError::not_found(format!("piece of chunk {} on this node", request.chunk))
         };
         let (disk, located) = found.ok_or_else(missing)?;
+
         let left = located.length.checked_sub(request.offset).ok_or_else(|| {
             let reason = format!(
                 "offset {} is past the end of a piece of {} bytes",
@@ -57,6 +59,7 @@ impl Service {
             );
             RpcError::new(ErrorCode::RangeOutOfBounds, reason)
         })?;
+
         Ok(Found {
             key,
             disk,
@@ -76,6 +79,7 @@ impl Service {
         let found = self.find_range(holder, request)?;
         let answers = replier.answers();
         let mut at = found.start;
+
         // Read the first part before starting the response, so that a disk error can still be returned as an
         // RPC error.
         let mut next = self.read_part(holder, &answers, &found, at).await?;
@@ -85,6 +89,7 @@ impl Service {
                 piece_length: found.located.length,
             })
             .await?;
+
         while let Some((part, room)) = next.take() {
             at += part.len() as u32;
             self.activity.count_read(holder.role, part.len());
@@ -109,6 +114,7 @@ impl Service {
         replier: &mut Replier,
     ) -> Result<(), RpcError> {
         check_limit("items", requests.len(), MAX_DATA_ITEMS)?;
+
         let find = |request| {
             let found = self.find_range(holder, request)?;
             check_limit("bytes per piece", found.length(), MAX_PIECE_BYTES).map(|()| found)
@@ -116,7 +122,9 @@ impl Service {
         let found: Vec<Result<Found, RpcError>> = requests.iter().map(find).collect();
         let total = found.iter().flatten().map(Found::length).sum();
         check_limit("bytes", total, MAX_DATA_BYTES)?;
-        // One reservation for everything: batches that each held a part while waiting for more could deadlock.
+
+        // Reserve memory for the whole batch at once. Batches that each held a part while waiting
+        // for more could deadlock.
         let room = Arc::new(replier.answers().room(total).await?);
         let reads = stream::iter(found).map(|found| {
             let room = room.clone();
@@ -128,6 +136,7 @@ impl Service {
             }
         });
         let pieces: Vec<Result<Bytes, RpcError>> = reads.buffered(BATCH_READS).collect().await;
+
         let length =
             |piece: &Result<Bytes, RpcError>| piece.clone().map(|bytes| bytes.len() as u32);
         replier
@@ -148,6 +157,7 @@ impl Service {
     ) -> Result<Response, RpcError> {
         let Found { disk, located, .. } = self.find_range(holder, &request)?;
         let turn = turn(&self.rooms.reads, holder).await?;
+
         let proving = move || {
             let _turn = turn;
             let piece = disk
@@ -167,6 +177,7 @@ impl Service {
             prove_slice(&to_send(piece.into()), request.offset / LEAF as u32)
                 .ok_or_else(past_the_end)
         };
+
         wmall_tasks::blocking(proving)
             .await
             .map_err(RpcError::internal)?
@@ -184,6 +195,7 @@ impl Service {
         if at >= found.end {
             return Ok(None);
         }
+
         let room = answers
             .room(READ_PART.min((found.end - at) as usize))
             .await?;
@@ -208,6 +220,7 @@ impl Service {
             ..
         } = found;
         let [cached, length] = [CACHED_PART, READ_PART].map(|part| part.min((end - at) as usize));
+
         // A page cache read needs a permit too, because a miss triggers kernel readahead.
         let turn = turn(&self.rooms.reads, holder).await?;
         if let Some(bytes) = self
@@ -217,6 +230,7 @@ impl Service {
         {
             return Ok((to_send(bytes), room));
         }
+
         let store = disk.clone();
         let reading = wmall_tasks::blocking(move || {
             let read = store
@@ -231,6 +245,7 @@ impl Service {
             drop(turn);
             read.map(|bytes| (to_send(bytes.into()), room))
         });
+
         let failed = |why: String| {
             RpcError::new(
                 ErrorCode::Corrupt,
@@ -242,6 +257,7 @@ impl Service {
             if IoFault::of(&error) == IoFault::Process {
                 return starved(&error);
             }
+
             tracing::error!(
                 name: "a_piece_cannot_be_read",
                 %error, disk = %disk.name, chunk = %key.chunk,

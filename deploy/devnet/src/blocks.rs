@@ -28,10 +28,12 @@ fn block(seed: u64, number: u64, room: usize) -> Vec<u8> {
         .update(&seed.to_le_bytes())
         .update(&number.to_le_bytes())
         .finalize_xof();
+
     let mut body = Vec::with_capacity(room + 512);
     body.extend_from_slice(&1u32.to_le_bytes());
     body.extend_from_slice(blake3::hash(&number.to_le_bytes()).as_bytes());
     body.resize(HEADER, 0);
+
     while body.len() + 8 < room {
         // A transaction mixes constant bytes (version, script prefix) with random ones (hash, signature).
         body.extend_from_slice(&[1, 0, 0, 0, 1]);
@@ -40,6 +42,7 @@ fn block(seed: u64, number: u64, room: usize) -> Vec<u8> {
         body.extend_from_slice(&unique);
         body.extend_from_slice(&[0x76, 0xa9, 0x14]);
     }
+
     let mut out = Vec::with_capacity(body.len() + 8);
     out.extend_from_slice(&[0xf9, 0xbe, 0xb4, 0xd9]);
     out.extend_from_slice(&(body.len() as u32).to_le_bytes());

@@ -27,7 +27,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// Initial balance of the operator account, in units of the first asset.
 const UNITS: u64 = 1_000_000_000;
 
-/// Removes the files of the channels that these nodes run. Those of channels that the user created stay.
+/// Removes the files of the channels that these nodes run. Channels that the user created are kept.
 pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &'a NodeName>) {
     for name in nodes.filter_map(|node| node.as_str().strip_suffix("-validator-1")) {
         let genesis = layout.root().join(Chain(Some(name.into())).genesis());
@@ -38,7 +38,8 @@ pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &
     let _ = std::fs::remove_dir(layout.root().join("channels"));
 }
 
-/// Removes what the command line keeps for a chain, next to the chain's configuration and genesis.
+/// Removes the cache files that the command-line client keeps next to a chain's configuration and
+/// genesis.
 pub(crate) fn remove_caches(genesis: &std::path::Path) {
     let Ok(loaded) = GenesisFiles::new(genesis).load() else {
         return;
@@ -58,7 +59,7 @@ impl Chain {
             .map(|number| Self((number > 0).then(|| format!("channel-{number}"))))
     }
 
-    /// Returns what its validators' names start with.
+    /// Returns the prefix of the names of this chain's validators.
     pub(crate) fn role(&self) -> String {
         self.0
             .as_ref()
@@ -73,20 +74,21 @@ impl Chain {
             })
     }
 
-    /// Returns the path of its genesis below the devnet's root.
+    /// Returns the path of this chain's genesis, relative to the devnet's root.
     fn genesis(&self) -> String {
         self.0
             .as_ref()
             .map_or("genesis".into(), |name| format!("channels/{name}-genesis"))
     }
 
+    /// Returns the path of this chain's client configuration.
     pub(crate) fn client(&self, layout: &Layout) -> std::path::PathBuf {
         self.0
             .as_ref()
             .map_or(layout.client(), |name| layout.channel(name))
     }
 
-    /// Returns its validators among `nodes`, each with its RPC address.
+    /// Returns this chain's validators among `nodes`, each with its RPC address.
     fn validators<'a>(
         &self,
         nodes: &'a [NodePlan],
@@ -97,7 +99,9 @@ impl Chain {
         })
     }
 
-    /// `root` is the path from the configuration to the devnet, and `token` is `operator` or `auditor`.
+    /// Builds a client's `[chain]` section, or returns `None` if the chain has no validators.
+    /// `root` is the path from the configuration file to the devnet, and `token` is `operator` or
+    /// `auditor`.
     fn config(
         &self,
         layout: &Layout,
@@ -133,10 +137,12 @@ pub(crate) fn write_chain(
     let Some(chain_config) = Chain(None).config(layout, nodes, "", "operator") else {
         return Ok(None);
     };
+
     let accounts = layout.key("operator").with_file_name("");
     fs::create_dir_all(&accounts).map_err(at(&accounts))?;
     let key = KeyFile::generate().map_err(failed)?;
     key.save(&layout.key("operator")).map_err(failed)?;
+
     for chain in Chain::all(settings) {
         write_validators(layout, (&chain, &key), nodes, (settings, metadata))?;
         if chain.0.is_some() {
@@ -148,6 +154,7 @@ pub(crate) fn write_chain(
             write(&chain.client(layout), client.to_text())?;
         }
     }
+
     Ok(Some(chain_config))
 }
 
@@ -169,6 +176,7 @@ fn write_validators(
             units: UNITS,
         }],
     };
+
     let Settings {
         segment_blocks,
         snapshot_blocks,
@@ -183,6 +191,7 @@ fn write_validators(
             ..ArchiveRuleEntry::default()
         }),
     };
+
     let council = CouncilEntry::by_majority(vec![Hex(key.public())]);
     let chain = ChainFile {
         version: match settings.protocol {
@@ -197,6 +206,7 @@ fn write_validators(
         assets: vec![points],
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
     };
+
     let mut sections = crate::merchants::sections(settings);
     if settings.equity {
         crate::equity::add_parameters(&mut sections);
@@ -210,7 +220,9 @@ fn write_validators(
             .or_default()
             .insert("restricted".into(), 1.into());
     }
+
     files.create_with(&chain, &sections).map_err(failed)?;
+
     for (node, rpc) in of.validators(nodes) {
         let path = layout.config(&node.name, &node.kind);
         let folder = layout.node(&node.name);
@@ -220,6 +232,7 @@ fn write_validators(
             &store,
             ClientConfig::new("identity".into(), metadata.to_vec()).to_text(),
         )?;
+
         let config = RawConfig {
             genesis: format!("../../{}", of.genesis()).into(),
             archive: (segment_blocks > 0).then(|| "store.toml".into()),
@@ -253,6 +266,7 @@ pub(crate) async fn make_archive(
             .map_err(failed)?
             .id();
         let scopes = make_buckets(store, &id).await?;
+
         for node in nodes
             .iter()
             .filter(|node| matches!(node.kind, NodeKind::Validator { .. }) && chain.has(&node.name))
@@ -275,6 +289,7 @@ pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Resul
         return Ok(());
     };
     let client = ChainClient::new(chain, POLL).map_err(|e| e.to_string())?;
+
     loop {
         let all = client.statuses().await;
         let active = |status: &Result<StatusView, ChainError>| {
@@ -284,6 +299,7 @@ pub(crate) async fn wait_until_active(client: &Path, deadline: Instant) -> Resul
         if count == all.len() {
             return Ok(());
         }
+
         if Instant::now() >= deadline {
             return Err(format!(
                 "only {count} of {} validators became active",

@@ -1,4 +1,4 @@
-//! Keeps a devnet's files apart from those of its user, so that neither `up` nor `down` destroys a key.
+//! Tells a devnet's files from its user's files, so that neither `up` nor `down` destroys a key.
 
 use std::fs;
 use std::path::Path;
@@ -11,12 +11,14 @@ const ACCOUNTS: &str = "accounts";
 /// Lists the files in [`ACCOUNTS`] that the devnet created.
 const OWN_ACCOUNTS: &str = ".devnet-accounts";
 
+/// Fails if a new devnet in `root` could overwrite existing keys, tokens or a genesis.
 pub(crate) fn check_new(root: &Path) -> Result<(), DevnetError> {
     require_unused(
         [ACCOUNTS, "genesis", "rpc/tokens", crate::gateway::ENV_FILE].map(|name| root.join(name)),
     )
 }
 
+/// Records the account files that exist now as the devnet's own, which `down` may delete.
 pub(crate) fn record_accounts(root: &Path) -> Result<(), DevnetError> {
     let entries = fs::read_dir(root.join(ACCOUNTS))
         .into_iter()
@@ -34,6 +36,7 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
     let nodes = state.nodes.iter().map(|node| &node.name);
     crate::chain::remove_caches(&root.join("genesis"));
     crate::chain::remove_channels(layout, nodes.clone());
+
     let mut own = Vec::from_iter(nodes.map(|name| layout.node(name)).chain([layout.client()]));
     match fs::read_to_string(root.join(OWN_ACCOUNTS)) {
         Ok(names) => own.extend(names.lines().map(|name| root.join(ACCOUNTS).join(name))),
@@ -42,6 +45,7 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
     if layout.is_production() {
         own.extend(["rpc", "parties"].map(|name| root.join(name)));
     }
+
     let generated = [
         crate::prometheus::FOLDER,
         crate::gateway::ENV_FILE,
@@ -54,6 +58,7 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
             .chain(generated)
             .map(|name| root.join(name)),
     );
+
     for path in own.iter().filter(|path| path.exists()) {
         if path.is_dir() {
             fs::remove_dir_all(path)
@@ -62,6 +67,7 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
         }
         .map_err(at(path))?;
     }
+
     for emptied in ["nodes", ACCOUNTS] {
         let _ = fs::remove_dir(root.join(emptied));
     }

@@ -87,12 +87,14 @@ impl Devnet {
         is_production: bool,
     ) -> Result<Self, DevnetError> {
         let plans = plan(options, is_production)?;
+
         fs::create_dir_all(folder).map_err(at(folder))?;
         let lock = StateLock::take(folder)?;
         if lock.exists() {
             return Err(DevnetError::Exists(folder.display().to_string()));
         }
         crate::cleanup::check_new(folder)?;
+
         if is_production {
             crate::production::prepare(folder, &plans)?;
         }
@@ -105,10 +107,12 @@ impl Devnet {
                 true,
             )?;
         }
+
         prometheus::write(&layout, &plans)?;
         for plan in &plans {
             init_node(&layout, plan)?;
         }
+
         let entry = |plan: &NodePlan| NodeEntry {
             name: plan.name.clone(),
             kind: plan.kind.clone(),
@@ -118,6 +122,7 @@ impl Devnet {
         };
         let state = State::new(plans.iter().map(entry).collect());
         lock.write(&state)?;
+
         let mut devnet = Self {
             layout,
             binary: binary.to_path_buf(),
@@ -127,6 +132,7 @@ impl Devnet {
         };
         let launched = (0..devnet.state.nodes.len()).try_for_each(|i| devnet.launch(&lock, i));
         drop(lock);
+
         if let Err(error) = launched {
             devnet.stop_all();
             return Err(error);
@@ -136,6 +142,7 @@ impl Devnet {
             devnet.stop_all();
             return Err(error);
         }
+
         crate::cleanup::record_accounts(folder).map(|()| devnet)
     }
 
@@ -206,11 +213,13 @@ impl Devnet {
         self.state = State::read(self.layout.root())?;
         let node = self.state.nodes[self.find(name)?].clone();
         let config = self.layout.config(&node.name, &node.kind);
+
         signal(node.pid, &config, with);
         if !wait_gone(node.pid, &config, STOP) {
             signal(node.pid, &config, Signal::KILL);
             wait_gone(node.pid, &config, STOP);
         }
+
         self.reap();
         Ok(())
     }
@@ -229,12 +238,14 @@ impl Devnet {
         if is_running(node.pid, &config) {
             return Err(DevnetError::Running(name.to_string()));
         }
+
         if wipe && matches!(node.kind, NodeKind::MetadataNode { .. }) {
             // Release the lock: rejoining needs the cluster, which may be waiting for a node that another
             // command is starting.
             drop(lock);
             return self.rejoin(i).await;
         }
+
         if wipe && matches!(node.kind, NodeKind::Validator { .. }) {
             crate::chain::wipe(&self.layout, &node.name, &config)?;
         } else if wipe && matches!(node.kind, NodeKind::DataNode { .. }) {
@@ -244,6 +255,7 @@ impl Devnet {
             let loaded = loaded.map_err(|e| DevnetError::Node(e.to_string()))?;
             wmall_data_node::init(&loaded, true).map_err(|e| DevnetError::Node(e.to_string()))?;
         }
+
         self.launch(&lock, i)?;
         drop(lock);
         self.wait_started(i)
@@ -263,9 +275,11 @@ impl Devnet {
             | NodeKind::Explorer => None,
         });
         let id = ids.chain(members.iter().map(|m| m.id)).max().unwrap_or(0) + 1;
+
         if let Some(old) = members.iter().find(|m| m.name == node.name.as_str()) {
             store.remove_member(old.id).await?;
         }
+
         let NodeKind::MetadataNode {
             join, dashboard, ..
         } = node.kind
@@ -278,6 +292,7 @@ impl Devnet {
             dashboard,
         };
         rejoin_config(&self.layout, &node.name, &kind)?;
+
         let data = self.layout.node(&node.name).join("data");
         fs::remove_dir_all(&data).map_err(at(&data))?;
         self.state.nodes[i].kind = kind.clone();
@@ -288,10 +303,12 @@ impl Devnet {
             ops: Some(node.ops),
         };
         init_node(&self.layout, &plan)?;
+
         let lock = StateLock::take(self.layout.root())?;
         self.launch(&lock, i)?;
         drop(lock);
         self.wait_started(i)?;
+
         store.add_member(id, node.name, node.address).await?;
         store.close().await;
         Ok(())
@@ -306,6 +323,7 @@ impl Devnet {
             if TcpStream::connect_timeout(&node.ops, POLL).is_ok() {
                 return Ok(());
             }
+
             // Use the child handle: a new process's command line appears in `/proc` only after a delay.
             let child = self.tied.iter_mut().find(|c| c.id() == node.pid);
             let ended = child.and_then(|c| c.try_wait().ok().flatten());
@@ -326,10 +344,12 @@ impl Devnet {
         let root = self.layout.root().to_path_buf();
         let lock = StateLock::take(&root)?;
         self.state = lock.read()?;
+
         self.stop_known();
         lock.remove_state()?;
         crate::cleanup::remove_files(&self.layout, &self.state)?;
         lock.remove();
+
         // Remove the directory only if it is empty: any remaining files belong to the user.
         let _ = fs::remove_dir(&root);
         Ok(())
@@ -346,6 +366,7 @@ impl Devnet {
         drop(lock);
     }
 
+    /// Stops the nodes in this handle's copy of the state, without reloading the state file.
     fn stop_known(&mut self) {
         let nodes = self.state.nodes.clone();
         for node in &nodes {
@@ -383,6 +404,7 @@ impl Devnet {
             log: self.layout.log(&node.name),
             tied: !self.detach,
         };
+
         let mut child = launch.start()?;
         node.pid = child.id();
         match lock.enter(&node) {
@@ -408,6 +430,7 @@ impl Devnet {
             .iter()
             .filter(|n| matches!(n.kind, NodeKind::DataNode { .. }))
             .count();
+
         let deadline = Instant::now() + READY;
         let store = loop {
             match self.connect().await {
@@ -419,6 +442,7 @@ impl Devnet {
         wait_for_nodes(&store, data, deadline)
             .await
             .map_err(|what| self.not_ready(what))?;
+
         make_pools(&store, options).await?;
         if self.layout.is_production() {
             crate::production::admit_parties(&store).await?;
@@ -426,6 +450,7 @@ impl Devnet {
         if options.validators > 0 && options.settings.segment_blocks > 0 {
             make_archive(&store, (&self.layout, &options.settings), &self.state.nodes).await?;
         }
+
         for i in 0..self.state.nodes.len() {
             if matches!(
                 self.state.nodes[i].kind,
@@ -434,17 +459,20 @@ impl Devnet {
                 self.wait_started(i)?;
             }
         }
+
         if options.explorer {
             crate::explorer::make_mailbox(&store).await?;
         }
         crate::explorer::write_url(&self.layout, &self.state.nodes)?;
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;
+
         for chain in Chain::all(&options.settings) {
             wait_until_active(&chain.client(&self.layout), deadline)
                 .await
                 .map_err(|what| self.not_ready(what))?;
         }
+
         let Settings {
             merchants, equity, ..
         } = options.settings;
@@ -487,6 +515,7 @@ pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<()
     if !status.pools.is_empty() {
         return Ok(());
     }
+
     let usual = [
         Scheme::Replicated { copies: 3 },
         Scheme::ReedSolomon { data: 4, parity: 2 },
@@ -496,6 +525,7 @@ pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<()
         true => usual.into_iter().filter(fits).collect(),
         false => options.schemes.clone(),
     };
+
     for scheme in schemes {
         let name = scheme.to_string().replace([':', '+'], "-");
         let name = PoolName::new(name).map_err(|e| DevnetError::Plan(e.to_string()))?;

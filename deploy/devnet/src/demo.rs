@@ -50,6 +50,7 @@ pub async fn run(
     } else {
         files.to_vec()
     };
+
     say(
         "1. Starting a local cluster: 3 metadata nodes, 5 data nodes, 4 validators and a gateway, each in its \
          own process.",
@@ -69,11 +70,13 @@ pub async fn run(
             folder.display()
         ))
     })?;
+
     let outcome = scenes(&mut devnet, &files, say).await;
     let outcome = match outcome.and(devnet.down()) {
         Ok(()) => crate::demo_repair::run(&folder.join("repair"), binary, say).await,
         failed => failed,
     };
+
     if is_own {
         let _ = fs::remove_dir_all(folder);
     }
@@ -107,6 +110,7 @@ fn generate(folder: &Path) -> Result<Vec<PathBuf>, DevnetError> {
 async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
     let store = devnet.connect().await?;
     say(&format!("   {}", store.status().await?.summary));
+
     say("2. Uploading files. Each is split into chunks, and every chunk is stored on three nodes:");
     let bucket = BucketName::new("blocks").map_err(|e| DevnetError::Plan(e.to_string()))?;
     store
@@ -116,31 +120,38 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
             wmall_proto::pool::BucketRules::default(),
         )
         .await?;
+
     let mut stored = Vec::new();
     for path in files {
         stored.push(put(&store, &bucket, path, say).await?);
     }
+
     say(
         "3. Listing the nodes that hold each chunk, and its redundancy grade (up to 3 chunks per file):",
     );
     show_places(&store, &stored, say).await?;
+
     let victim = first_primary(&store, &stored).await?;
     say(&format!(
         "4. Killing {victim} with SIGKILL to simulate a crash."
     ));
     devnet.kill(&victim)?;
+
     say("5. Downloading every file while that node is down, and comparing it with the original:");
     for file in &stored {
         read_back(&store, file, say).await?;
     }
+
     say(
         "6. Verifying a Merkle proof that a chunk belongs to a file, using only the file's content ID \
          (CID):",
     );
     prove(&store, &stored, say).await?;
+
     say("7. Making the bucket public, and fetching a block by its URL, as geth or curl would:");
     store.set_public(bucket.clone(), true).await?;
     fetch(devnet, &bucket, &stored, say).await?;
+
     say("8. Waiting for the cluster to detect the crashed node:");
     let deadline = Instant::now() + Duration::from_secs(15);
     let status = loop {
@@ -152,6 +163,7 @@ async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<
     };
     say(&format!("   {}", status.summary));
     store.close().await;
+
     demo_chain::scenes(devnet, files, say).await?;
     crate::demo_points::scenes(devnet.layout(), say).await
 }
@@ -171,9 +183,11 @@ async fn put(
         object: Some((bucket.clone(), object)),
         ..PutOptions::default()
     };
+
     let started = Instant::now();
     let mut file = File::open(path).await.map_err(at(path))?;
     let summary = store.put(&mut file, &options).await?;
+
     say(&format!(
         "   {name}: {} bytes in {} chunk(s), uploaded in {:.0} ms\n     content ID: {}",
         summary.size,
@@ -205,6 +219,7 @@ async fn show_places(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<
     Ok(())
 }
 
+/// Picks the node to kill: the first holder of the first chunk of the last file that has chunks.
 async fn first_primary(store: &Client, stored: &[Stored]) -> Result<String, DevnetError> {
     for file in stored.iter().rev() {
         let (manifest, _) = store.manifest(&Source::File(file.id)).await?;
@@ -231,6 +246,7 @@ async fn read_back(store: &Client, file: &Stored, say: Say<'_>) -> Result<(), De
         hasher.update(&part);
         length += part.len();
     }
+
     let original = fs::read(&file.path).map_err(at(&file.path))?;
     if hasher.finalize() != blake3::hash(&original) {
         return Err(DevnetError::Node(format!(
@@ -238,6 +254,7 @@ async fn read_back(store: &Client, file: &Stored, say: Say<'_>) -> Result<(), De
             file.path.display()
         )));
     }
+
     let name = file.path.file_name().unwrap_or_default().to_string_lossy();
     let ms = started.elapsed().as_secs_f64() * 1e3;
     say(&format!(
@@ -255,6 +272,7 @@ async fn prove(store: &Client, stored: &[Stored], say: Say<'_>) -> Result<(), De
     let Some(proof) = manifest.prove(number) else {
         return Ok(());
     };
+
     proof
         .verify(file.id)
         .map_err(|e| DevnetError::Node(e.to_string()))?;
@@ -281,6 +299,7 @@ async fn fetch(
     let Some((gateway, file)) = gateway.zip(stored.first()) else {
         return Ok(());
     };
+
     let name = file.path.file_name().unwrap_or_default().to_string_lossy();
     let url = format!(
         "http://{}/{bucket}/{}",
@@ -288,6 +307,7 @@ async fn fetch(
         wmall_gateway::encode_path(&name)
     );
     say(&format!("   GET {url}"));
+
     let hash = hash_download(&url).await;
     let hash = hash.map_err(|error| {
         DevnetError::Node(format!("cannot fetch {name} from the gateway: {error}"))
@@ -297,6 +317,7 @@ async fn fetch(
             "the gateway's copy of {name} differs from the original"
         )));
     }
+
     say("   identical to the original; the gateway verified every byte against the content ID");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The second half of the demo: a chain that archives its blocks in the storage cluster.
+//! The chain part of the demo: a chain that archives its blocks in the storage cluster.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,8 +25,8 @@ const POLL: Duration = Duration::from_millis(100);
 /// Maximum total size of the files written to the chain, which keeps the demo short.
 const MAX_INGEST_BYTES: u64 = 12 << 20;
 
-/// Polls the validators until the status of one satisfies `fits`, and returns that status. `what` names the
-/// awaited event in the timeout error.
+/// Polls the validators until any validator's status satisfies `fits`, and returns that status.
+/// `what` names the awaited event in the timeout error.
 async fn wait_for(
     chain: &ChainClient,
     what: &str,
@@ -42,6 +42,7 @@ async fn wait_for(
         {
             return Ok(found);
         }
+
         if Instant::now() >= deadline {
             return Err(failed(format!(
                 "timed out after {} s waiting for {what}",
@@ -61,6 +62,7 @@ pub(crate) async fn scenes(
 ) -> Result<(), DevnetError> {
     let chain = crate::merchants::connect(devnet.layout())?;
     let key = KeyFile::load(&devnet.layout().key("operator")).map_err(failed)?;
+
     say(
         "9. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
          cluster:",
@@ -70,6 +72,7 @@ pub(crate) async fn scenes(
         s.persisted_height >= last
     })
     .await?;
+
     let StatusView {
         height,
         persisted_height,
@@ -89,6 +92,7 @@ pub(crate) async fn scenes(
         "10. Killing the primary (leading) validator, {name}, with SIGKILL. Another validator takes over:"
     ));
     devnet.kill(&name)?;
+
     let begun = Instant::now();
     let body = Record {
         topic: "demo".into(),
@@ -102,6 +106,7 @@ pub(crate) async fn scenes(
         .header
         .sequence
         .0;
+
     let now = wait_for(&chain, "a new primary to take over", |s| s.view > view)
         .await?
         .view;
@@ -121,6 +126,7 @@ pub(crate) async fn scenes(
         s.name == name && s.height >= height
     })
     .await?;
+
     let ms = begun.elapsed().as_millis();
     // A starting validator adopts the archive's history before it turns to its peers.
     let archived = Some(back.height_from_archive).filter(|height| *height > 0);
@@ -139,6 +145,7 @@ pub(crate) async fn scenes(
     let follow = |end: &CertifiedCheckpoint| light.follow(end, &Zip215);
     ends.iter().try_for_each(follow).map_err(failed)?;
     block.check(&light, &Zip215).map_err(failed)?;
+
     let signers = block.checkpoint.certificate.signatures.len();
     say(&format!(
         "   verified: block {height} with its records and receipts, certified by {signers} of {validators} \
@@ -147,7 +154,8 @@ pub(crate) async fn scenes(
     Ok(())
 }
 
-/// Writes files to the chain as records. Returns the height of the last block that holds one.
+/// Writes files to the chain as records. Returns the height of the last block that holds such a
+/// record.
 async fn ingest(
     chain: &ChainClient,
     key: &KeyFile,
@@ -166,6 +174,7 @@ async fn ingest(
             continue;
         }
         total += bytes;
+
         let begun = Instant::now();
         let ingested = chain
             .ingest(key, path, &(Arc::new(|_| {}) as _))
@@ -173,6 +182,7 @@ async fn ingest(
             .map_err(failed)?;
         let (first, end) = ingested.blocks.unwrap_or_default();
         last = last.max(end);
+
         let ms = begun.elapsed().as_millis();
         say(&format!(
             "   {}: {} record(s) in blocks {first} to {end} ({ms} ms)",

@@ -1,4 +1,5 @@
-//! The last part of the demo: a customer earns points at one merchant, and spends them at another.
+//! The loyalty part of the demo: a customer earns points at one merchant, and spends them at
+//! another.
 
 use wmall_chain_runtime::{exchange, points};
 
@@ -16,6 +17,7 @@ pub(crate) async fn scenes(layout: &Layout, say: Say<'_>) -> Result<(), DevnetEr
     let shop = key_of(layout, "merchant-1")?;
     let tea = shop.account();
     let noodles = key_of(layout, "merchant-2")?.account();
+
     say(
         "13. A customer earns loyalty points at one merchant, converts them, and spends them at another:",
     );
@@ -38,6 +40,7 @@ pub(crate) async fn scenes(layout: &Layout, say: Say<'_>) -> Result<(), DevnetEr
     )
     .await?;
     say(&format!("   the Tea House awarded {EARNED} TEA for a sale"));
+
     let limit = chain
         .quote(Some(tea), Some(noodles), EARNED)
         .await
@@ -53,6 +56,7 @@ pub(crate) async fn scenes(layout: &Layout, say: Say<'_>) -> Result<(), DevnetEr
     say(&format!(
         "   the customer converted them to {limit} NOODLE, through the stable coin POINT"
     ));
+
     act(
         &chain,
         &customer,

@@ -1,6 +1,7 @@
-//! The demo's last scene: a node is lost for good, backfill restores redundancy, and the capacity alarm rises.
+//! The last part of the demo: a node is lost permanently, backfill restores redundancy, and the
+//! capacity alarm is raised.
 //!
-//! It needs small disks and a short grace period, so it has a cluster of its own.
+//! This part needs small disks and a short grace period, so it starts its own cluster.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -16,7 +17,8 @@ use crate::error::DevnetError;
 use crate::plan::UpOptions;
 
 const DISK_BYTES: u64 = 256 << 20;
-/// Three copies of this fill four disks to 0.54, and three to 0.72.
+/// Size of the uploaded file. Three replicas fill four disks to a ratio of 0.54, and three disks to
+/// 0.72.
 const CONTENT_BYTES: usize = 161 << 20;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -67,7 +69,8 @@ async fn scenes(devnet: &mut Devnet, say: Say<'_>) -> Result<(), DevnetError> {
     Ok(())
 }
 
-/// Waits for a state, and prints its grades and its ratio.
+/// Waits until the cluster's status satisfies `is_reached`, then prints the chunk grades and the
+/// completeness ratio.
 async fn show_when(
     store: &Client,
     state: &str,

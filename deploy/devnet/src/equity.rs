@@ -35,11 +35,13 @@ pub(crate) fn add_parameters(sections: &mut Sections) {
     }
 }
 
-/// Gives every allocation and the foundation's only key to the operator, who passes some WMALL on to the merchants.
+/// Creates and lists WMALL. The operator gets every allocation and the foundation's only key, and
+/// transfers some WMALL to each merchant.
 pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetError> {
     let load = |name: &str| crate::merchants::key_of(layout, name);
     let chain = connect(layout)?;
     let operator = load("operator")?;
+
     let [financing, community, research, business, marketing, team] = [operator.account(); 6];
     let beneficiaries = Beneficiaries {
         financing,
@@ -54,6 +56,7 @@ pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetE
         keys: vec![operator.public()],
         threshold: 1,
     };
+
     let decisions = [
         Act::Create {
             symbol: "WMALL".into(),
@@ -65,6 +68,7 @@ pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetE
     for (lane, decision) in (14..).zip(decisions) {
         decide(&chain, &operator, decision.body(), lane).await?;
     }
+
     let outputs =
         (1..=merchants).map(|number| Ok((load(&format!("merchant-{number}"))?.account(), STAKE)));
     let asset = chain.asset_by_symbol("WMALL").await.map_err(failed)?.id;

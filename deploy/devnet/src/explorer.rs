@@ -54,9 +54,11 @@ pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), Dev
         Err(known) if known.code() == ErrorCode::AlreadyExists => {}
         created => created?,
     }
+
     if !store.lifecycle(bucket.clone()).await?.is_empty() {
         return Ok(());
     }
+
     let objects = Selection {
         prefix: wmall_mail::MESSAGES_PREFIX.into(),
         older_than_ms: 90 * wmall_ledger::DAY_MS,

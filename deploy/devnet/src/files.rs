@@ -28,6 +28,7 @@ pub fn write_cluster(
     let root = root.canonicalize().map_err(at(root))?;
     let layout = Layout::new(&root);
     let cluster = ClusterId(wmall_runtime::random::bytes());
+
     // The CA may have been moved offline. If it is here, `create_authority` rejects the directory.
     if !root.join("ca/ca.key").exists() {
         crate::layout::require_unused(
@@ -38,6 +39,7 @@ pub fn write_cluster(
         )?;
     }
     let issuer = create_authority(&root.join("ca"), cluster)?;
+
     let metadata: Vec<&NodePlan> = nodes
         .iter()
         .filter(|n| matches!(n.kind, NodeKind::MetadataNode { .. }))
@@ -97,6 +99,7 @@ pub fn write_cluster(
             }
         }
     }
+
     for (role, name) in [
         (Role::Admin, "admin"),
         (Role::Client, "client"),
@@ -110,6 +113,7 @@ pub fn write_cluster(
             USER_LIFETIME,
         )?;
     }
+
     // Use relative paths, so that the directory still works after it is copied.
     let mut client =
         wmall_client::ClientConfig::new("identities/admin".into(), addresses(&metadata));
@@ -135,6 +139,7 @@ fn metadata_config(
         | NodeKind::Explorer => None,
     };
     let members = metadata.iter().filter_map(member).collect();
+
     let life_ms = settings.certificate_life.as_millis() as u64;
     let (join, dashboard) = match &node.kind {
         NodeKind::MetadataNode {
@@ -145,6 +150,7 @@ fn metadata_config(
         | NodeKind::Gateway
         | NodeKind::Explorer => (None, None),
     };
+
     let defaults =
         wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
     // User certificates keep their longer default validity, unless a custom validity period was requested.
@@ -153,6 +159,7 @@ fn metadata_config(
     } else {
         life_ms
     };
+
     wmall_metadata_node::RawConfig {
         join_listen: join.map(Address::to_bind),
         node_certificate_ms: life_ms,
@@ -216,6 +223,7 @@ pub(crate) fn rejoin_config(
     let NodeKind::MetadataNode { id, .. } = *kind else {
         return Ok(());
     };
+
     let path = layout.config(name, kind);
     let mut config: wmall_metadata_node::RawConfig =
         wmall_runtime::config::load_file(&path).map_err(|e| DevnetError::Plan(e.to_string()))?;
@@ -223,6 +231,7 @@ pub(crate) fn rejoin_config(
         member.id = id;
     }
     config.join = true;
+
     write(&path, config.to_text())
 }
 
@@ -261,6 +270,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let plans = plans();
         let layout = write_cluster(folder.path(), &plans, &Settings::default()).unwrap();
+
         let here = folder.path().display().to_string();
         let files = plans
             .iter()
@@ -274,6 +284,7 @@ mod tests {
                 file.display()
             );
         }
+
         let load = |i: usize| layout.config(&plans[i].name, &plans[i].kind);
         let metadata = wmall_metadata_node::Config::load(&load(0)).unwrap();
         let data = wmall_data_node::Config::load(&load(1)).unwrap();
@@ -312,6 +323,7 @@ mod tests {
                 ops: http,
             }
         };
+
         let folder = tempfile::tempdir().unwrap();
         let plans = [1, 2, 3].map(member);
         let layout = write_cluster(folder.path(), &plans, &Settings::default()).unwrap();
@@ -354,6 +366,7 @@ mod tests {
                 token: Some("x".into()),
             })
         };
+
         let mut one = metadata_config(&plans[0], &metadata, &settings);
         one.advertise = address();
         one.join_advertise = address();
@@ -369,14 +382,17 @@ mod tests {
             store: Some("x".into()),
         });
         one.backup = toml::from_str("dir = 'x'").ok();
+
         let mut other = data_config(&plans[1], &"z".parse().unwrap(), &metadata, &settings);
         other.advertise = address();
         other.ops = ops();
+
         let client = wmall_client::ClientConfig::new("x".into(), addresses(&metadata));
         let client = wmall_client::ClientConfig {
             chain: chain(),
             ..client
         };
+
         let own = ([127, 0, 0, 1], 1).into();
         let validator = wmall_chain::RawConfig {
             rpc: Some(wmall_chain::RpcConfig {
@@ -389,6 +405,7 @@ mod tests {
             ops: ops(),
             ..wmall_chain::RawConfig::new("v".parse().unwrap(), own)
         };
+
         let mut all = Vec::new();
         let tables = [
             Table::try_from(one),
@@ -399,6 +416,7 @@ mod tests {
         for table in tables {
             keys(&table.unwrap(), &mut all);
         }
+
         let documented = include_str!("../../../docs/configuration.md");
         let missing: Vec<&String> = all
             .iter()

@@ -32,6 +32,7 @@ pub fn write_validator(
 /// validators need.
 pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>, DevnetError> {
     const UNDELETE_MS: u64 = 600_000;
+
     let long = long_bucket(chain).map_err(failed)?;
     let short = short_bucket(chain).map_err(failed)?;
     let kept = BucketRules {
@@ -42,12 +43,14 @@ pub async fn make_buckets(store: &Client, chain: &ChainId) -> Result<Vec<Scope>,
         undelete_ms: UNDELETE_MS,
         ..BucketRules::default()
     };
+
     for (bucket, rules) in [(&long, kept), (&short, passing)] {
         match store.create_bucket(bucket.clone(), None, rules).await {
             Err(error) if error.code() == ErrorCode::AlreadyExists => {}
             created => created?,
         }
     }
+
     let scope = |bucket| Scope {
         bucket: Some(bucket),
         access: Access::Write,

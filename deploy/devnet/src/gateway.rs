@@ -22,6 +22,7 @@ pub(crate) async fn write_env(
     let Some(gateway) = nodes.iter().find(|node| node.kind == NodeKind::Gateway) else {
         return Ok(());
     };
+
     let name = NodeName::new("s3").map_err(|e| DevnetError::Plan(e.to_string()))?;
     store
         .set_scopes(User {
@@ -33,6 +34,7 @@ pub(crate) async fn write_env(
         })
         .await?;
     let (id, secret) = store.create_key(name, Vec::new(), None).await?;
+
     let text = format!(
         "AWS_ENDPOINT_URL=http://{}\nAWS_REGION=us-east-1\nAWS_ACCESS_KEY_ID={id}\nAWS_SECRET_ACCESS_KEY={}\n",
         gateway.address,

@@ -30,12 +30,14 @@ impl InProcess {
     pub async fn up(folder: &Path, options: &UpOptions) -> Result<Self, DevnetError> {
         let plans = plan(options, false)?;
         let layout = write_cluster(folder, &plans, &options.settings)?;
+
         let shutdown = Shutdown::new();
         let mut nodes = JoinSet::new();
         for plan in &plans {
             init_node(&layout, plan)?;
             run_node(&layout, plan, &shutdown, &mut nodes)?;
         }
+
         let mut cluster = Self {
             layout,
             shutdown,
@@ -63,6 +65,7 @@ impl InProcess {
                 Err(_) => {}
             }
         };
+
         wait_for_nodes(&store, options.data as usize, deadline)
             .await
             .map_err(DevnetError::Node)?;
@@ -98,6 +101,7 @@ fn run_node(
     let path = layout.config(&plan.name, &plan.kind);
     let shutdown = shutdown.clone();
     let name = plan.name.clone();
+
     match plan.kind {
         NodeKind::MetadataNode { .. } => {
             let config = wmall_metadata_node::Config::load(&path);

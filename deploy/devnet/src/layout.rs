@@ -141,7 +141,7 @@ pub(crate) fn write(path: &Path, text: Result<String, ConfigError>) -> Result<()
     written.map_err(at(path))
 }
 
-/// Rejects paths that already hold something.
+/// Fails if any of the paths is a file or a non-empty directory.
 pub(crate) fn require_unused(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), DevnetError> {
     let is_used = |path: &PathBuf| {
         path.is_file() || std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())

@@ -25,7 +25,7 @@ const SHOPS: [(&str, &str, u64); 8] = [
 ];
 /// Maximum number of merchants of a devnet.
 pub const MAX_MERCHANTS: u8 = SHOPS.len() as u8;
-/// Each merchant deposits 10,000 POINT, and keeps as much in its account.
+/// Each merchant's deposit, 10,000 POINT. The merchant keeps the same amount in its account.
 const DEPOSIT: u64 = 100_000_000;
 const RATE_VALID_MS: u64 = 90 * 86_400_000;
 
@@ -94,11 +94,12 @@ pub(crate) async fn decide(
     succeeded(chain.send(&decision).await.map_err(failed)?)
 }
 
-/// Creates POINT, a gateway, an arbiter and `count` merchants, and saves their keys under `accounts`.
+/// Creates POINT, a payment gateway, an arbiter and `count` merchants, and saves their keys.
 pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError> {
     if count == 0 {
         return Ok(());
     }
+
     let chain = connect(layout)?;
     let council = key_of(layout, "operator")?;
     let new_key = |name: &str| crate::production::new_party(layout, name, name == "arbiter");
@@ -112,11 +113,13 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
         }
         .body()
     };
+
     let gateway = new_key("gateway")?;
     let shops = (1..=count)
         .zip(SHOPS)
         .map(|(number, shop)| Ok((new_key(&format!("merchant-{number}"))?, shop)));
     let shops = shops.collect::<Result<Vec<_>, DevnetError>>()?;
+
     let mut decisions = vec![
         reserve::Act::Open {
             symbol: "POINT".into(),
@@ -130,10 +133,12 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
             .iter()
             .map(|(key, (name, ..))| admit(key, name, Role::Merchant)),
     );
+
     // Each decision has its own nonce lane, so a validator that lags cannot report a stale nonce.
     for (lane, body) in (1..MAX_LANES as u8).zip(decisions) {
         decide(&chain, &council, body, lane).await?;
     }
+
     for (key, (name, symbol, price)) in shops {
         let merchant = key.account();
         let fingerprint = MemberSecret::of(&key).fingerprint();
@@ -143,6 +148,7 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
             reference: format!("funds of {symbol}"),
         };
         act(&chain, &gateway, money.body()).await?;
+
         for body in [
             settlement::Act::Deposit {
                 merchant,

@@ -25,6 +25,7 @@ impl Launch<'_> {
     /// Starts the process. If `tied` is set, dropping the returned `Child` makes it exit.
     pub(crate) fn start(&self) -> Result<Child, DevnetError> {
         use std::os::unix::process::CommandExt;
+
         if let Some(folder) = self.log.parent() {
             fs::create_dir_all(folder).map_err(at(folder))?;
         }
@@ -34,6 +35,7 @@ impl Launch<'_> {
             .open(&self.log)
             .map_err(at(&self.log))?;
         let errors = log.try_clone().map_err(at(&self.log))?;
+
         let mut command = Command::new(self.binary);
         command
             .arg(self.command)
@@ -46,6 +48,7 @@ impl Launch<'_> {
         } else {
             command.stdin(Stdio::null());
         }
+
         // Use a separate process group, so that Ctrl-C reaches only the parent, which then stops the nodes
         // cleanly.
         command.stdout(log).stderr(errors).process_group(0);
@@ -81,6 +84,7 @@ fn is_gone(pid: u32, config: &Path) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else {
         return true;
     };
+
     // The state follows the process name, which is in parentheses and may contain any character.
     let state = stat
         .rsplit_once(") ")
@@ -88,6 +92,7 @@ fn is_gone(pid: u32, config: &Path) -> bool {
     let Ok(line) = fs::read(format!("/proc/{pid}/cmdline")) else {
         return true;
     };
+
     // The main thread may exit before the others, which keep the files open.
     let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
     // Use a single read of the command line: it can become empty at any moment, while files are still open.

@@ -38,6 +38,7 @@ pub(crate) fn prepare(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError
     let directory = root.join("rpc");
     crate::layout::require_unused([directory.clone(), root.join("parties")])?;
     fs::create_dir_all(&directory).map_err(at(&directory))?;
+
     let host = |node: &NodePlan| {
         if let NodeKind::Validator { rpc } = node.kind {
             Some(rpc.ip().to_string())
@@ -53,6 +54,7 @@ pub(crate) fn prepare(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError
         &directory.join("rpc.key"),
         &certified.signing_key.serialize_pem(),
     )?;
+
     add_token(
         root,
         "node-operator",
@@ -67,8 +69,9 @@ pub(crate) fn prepare(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError
     )
 }
 
-/// Creates a party's directory with a token for its account alone, and returns its `client.toml`. A staff token also
-/// sees the account's merchants, or the matters of the council and the arbiters.
+/// Creates a party's directory, with a token that is limited to the party's account, and returns
+/// the path of its `client.toml`. A staff token can also read the data of the account's merchants,
+/// or of the council and the arbiters.
 ///
 /// # Errors
 ///
@@ -85,15 +88,18 @@ pub fn add_party(
         ));
     }
     wmall_proto::NodeName::new(name).map_err(|why| DevnetError::Plan(why.to_string()))?;
+
     let directory = layout.party(name);
     crate::layout::require_unused([directory.join("rpc.token")])?;
     fs::create_dir_all(&directory).map_err(at(&directory))?;
+
     let role = if is_staff {
         TokenRole::Staff(account)
     } else {
         TokenRole::Holder(account)
     };
     add_token(layout.root(), name, role, &directory.join("rpc.token"))?;
+
     let channels = (1..)
         .map(|number| layout.channel(&format!("channel-{number}")))
         .take_while(|file| file.exists());
@@ -109,6 +115,7 @@ pub fn add_party(
                 token: "rpc.token".into(),
             });
         }
+
         let config = ClientConfig {
             chain,
             ..ClientConfig::new("../../identities/client".into(), metadata)
@@ -118,10 +125,11 @@ pub fn add_party(
             config.to_text(),
         )?;
     }
+
     Ok(directory.join("client.toml"))
 }
 
-/// Creates the key of a party, and on a production devnet its directory.
+/// Creates a party's key. On a production devnet, also creates the party's directory.
 ///
 /// # Errors
 ///
@@ -134,7 +142,8 @@ pub fn new_party(layout: &Layout, name: &str, is_staff: bool) -> Result<KeyFile,
     key.save(&layout.key(name)).map_err(failed).map(|()| key)
 }
 
-/// Lets the store identity that the parties share read and write objects. It cannot administer the cluster.
+/// Grants read and write access to the store identity that the parties share. That identity cannot
+/// administer the cluster.
 pub(crate) async fn admit_parties(store: &wmall_client::Client) -> Result<(), DevnetError> {
     let scopes = vec![Scope {
         bucket: None,

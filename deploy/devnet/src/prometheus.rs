@@ -24,6 +24,7 @@ pub(crate) fn write(layout: &Layout, nodes: &[NodePlan]) -> Result<(), DevnetErr
          - job_name: wmall\n  static_configs:\n  - labels: {{ cluster: devnet }}\n    targets: [{}]\n",
         targets.collect::<Vec<_>>().join(", ")
     );
+
     let folder = layout.root().join(FOLDER);
     fs::create_dir_all(&folder).map_err(at(&folder))?;
     layout::write(&folder.join("prometheus.yml"), Ok(config))?;

@@ -40,9 +40,10 @@ pub struct Settings {
     pub settlement_period: Option<Duration>,
     /// Whether to create and list WMALL, with periods of seconds instead of days.
     pub equity: bool,
-    /// Number of channels beside the main chain, each with as many validators.
+    /// Number of channels besides the main chain. Each has as many validators as the main chain.
     pub channels: u8,
-    /// Whether dashboards download objects with the cluster's `client.toml`, which must stay on their machine.
+    /// Whether dashboards can download objects. They use the cluster's `client.toml`, which must
+    /// then stay on the same machine.
     pub dashboard_downloads: bool,
 }
 

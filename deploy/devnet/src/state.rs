@@ -53,7 +53,7 @@ impl State {
         Self { version: 1, nodes }
     }
 
-    /// Reads the state file in `folder`.
+    /// Reads the state file in a devnet's directory.
     pub(crate) fn read(folder: &Path) -> Result<Self, DevnetError> {
         let path = folder.join(STATE_FILE);
         let Ok(text) = fs::read(&path) else {
@@ -72,7 +72,7 @@ pub(crate) struct StateLock {
 }
 
 impl StateLock {
-    /// Acquires the lock for `folder`, waiting if necessary. The directory must exist.
+    /// Acquires the lock of a devnet's directory, waiting if necessary. The directory must exist.
     pub(crate) fn take(folder: &Path) -> Result<Self, DevnetError> {
         let path = folder.join(LOCK_FILE);
         let deadline = Instant::now() + WAIT;
@@ -103,6 +103,7 @@ impl StateLock {
                 }
                 Err(error) => return Err(at(&path)(error.into())),
             }
+
             std::thread::sleep(POLL);
         }
     }
@@ -176,6 +177,7 @@ mod tests {
             .unwrap()
             .write(&state)
             .unwrap();
+
         std::thread::scope(|scope| {
             for (i, name) in names.iter().enumerate() {
                 let folder = folder.path();
@@ -185,6 +187,7 @@ mod tests {
                 });
             }
         });
+
         let pids: Vec<u32> = State::read(folder.path())
             .unwrap()
             .nodes
@@ -199,6 +202,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let lock = StateLock::take(folder.path()).unwrap();
         lock.write(&State::new(vec![entry("data-1", 1)])).unwrap();
+
         let waiting = std::thread::spawn({
             let folder = folder.path().to_path_buf();
             move || {
@@ -208,6 +212,7 @@ mod tests {
                     .map(|_| ())
             }
         });
+
         lock.remove_state().unwrap();
         lock.remove();
         assert!(matches!(

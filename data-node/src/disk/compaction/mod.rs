@@ -50,6 +50,7 @@ const TOMBSTONE_BYTES: u64 = 96;
 /// Interval between checks for segments to compact.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// State of a disk's compaction thread.
 pub(super) struct Compactor {
     pub(super) journal: Arc<Journal>,
     pub(super) reader: IndexReader,
@@ -108,6 +109,7 @@ impl Compactor {
         let mut looked = Instant::now();
         while let Err(mpsc::RecvTimeoutError::Timeout) = stop.recv_timeout(CHECK_INTERVAL) {
             self.given_up.retain(|(_, until)| Instant::now() < *until);
+
             if self.ballast.relieve() {
                 looked = Instant::now();
                 self.stats.set_full(true);
@@ -116,6 +118,7 @@ impl Compactor {
                 looked = Instant::now();
                 self.stats.set_full(false);
             }
+
             if self.sweep(stop).is_break() {
                 return;
             }
@@ -128,6 +131,7 @@ impl Compactor {
         while let Some((victim, least)) = self.pick_segment() {
             let segment = victim.number;
             let _task = wmall_traces::task("compaction", Some(&self.name), None).entered();
+
             match self.compact(segment, least, stop) {
                 Ok(()) => {
                     self.stats.set_full(false);
@@ -161,6 +165,7 @@ impl Compactor {
                 }
             }
         }
+
         ControlFlow::Continue(())
     }
 
@@ -169,6 +174,7 @@ impl Compactor {
         if self.stats.failed() || self.journal.fenced().is_some() {
             return None;
         }
+
         let mut segments = self.journal.segments();
         let newest = segments.pop()?;
         let live = self.stats.live_bytes();
@@ -182,12 +188,14 @@ impl Compactor {
             }
         };
         let segments: Vec<Sealed> = segments.iter().map(sealed).collect();
+
         if let Some(first) = self.first.take() {
             return segments
                 .iter()
                 .find(|s| s.number == first)
                 .map(|s| (*s, 0.0));
         }
+
         let used = segments.iter().map(|s| s.size).sum::<u64>() + of(newest);
         let least = min_dead_ratio(used as f64 / self.room.max(1) as f64, self.stats.full());
         let candidates: Vec<Sealed> = segments
@@ -216,10 +224,12 @@ impl Compactor {
     ) -> Result<(), SkipReason> {
         // Records of a recently sealed segment may not be indexed yet.
         self.catch_up()?;
+
         let (mut carried, garbage) = self.live_records(segment)?;
         // Copy pieces first: if a bad piece aborts the compaction, no stamps or tombstones have been written
         // needlessly.
         carried.sort_by_key(|carried| !matches!(carried, Carried::Piece(..)));
+
         let oldest = self.oldest();
         let stones = carried
             .iter()
@@ -228,6 +238,7 @@ impl Compactor {
         let size = self.journal.segment_bytes(segment).unwrap_or(u64::MAX) as f64;
         let garbage = garbage as f64 / size;
         let stones = (stones * TOMBSTONE_BYTES) as f64 / size;
+
         // Compact the oldest segment just to drop tombstones only if that frees much of this segment.
         if segment != oldest && stones > 0.25 && garbage + stones >= least.max(DEAD_RATIO_DEFAULT) {
             return Err(SkipReason::OldestFirst(oldest));
@@ -235,17 +246,20 @@ impl Compactor {
         if garbage < least && !carried.is_empty() {
             return Err(SkipReason::Unprofitable(garbage));
         }
+
         if self.stats.full() {
             // Only the compaction reserve is left, and it is regained only if the whole segment can be
             // deleted. Verify before copying.
             self.check(&carried)?;
         }
+
         let mut rest = carried.as_slice();
         while !rest.is_empty() {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
             let started = Instant::now();
             self.carry(batch)?;
+
             let pause = if self.stats.full() {
                 Duration::ZERO
             } else {
@@ -258,6 +272,7 @@ impl Compactor {
                 return Err(SkipReason::Closing);
             }
         }
+
         self.finish(segment)
     }
 
@@ -283,6 +298,7 @@ impl Compactor {
         let mut gaps = Vec::new();
         let oldest = self.oldest();
         let mut failed = None;
+
         let visit = |found: wmall_journal::Found<'_>| {
             let Some(entry) = Entry::decode(found.kind, found.meta) else {
                 return Err("unknown".into());
@@ -297,6 +313,7 @@ impl Compactor {
             }
             Ok(())
         };
+
         let damaged = |damage: Damage<'_>| {
             tracing::error!(
                 name: "a_damaged_place_in_a_segment",
@@ -307,10 +324,12 @@ impl Compactor {
                 gaps.push(from..to);
             }
         };
+
         self.journal.scan(segment, visit, damaged)?;
         if let Some(error) = failed {
             return Err(error.into());
         }
+
         if !gaps.is_empty() {
             let in_gap = |at: &Position| {
                 at.segment == segment && gaps.iter().any(|gap| gap.contains(&at.offset))
@@ -320,9 +339,9 @@ impl Compactor {
         Ok((carried, garbage))
     }
 
-    /// Recovers from the index what a damaged region may have held, and adds it to `carried`: the pieces at
-    /// positions matching `there`, and a stamp for every other piece whose retention timestamp has not
-    /// expired.
+    /// Recovers from the index the records that a damaged region may have held, and adds them to
+    /// `carried`: the pieces at damaged positions, and a stamp for every other piece whose
+    /// retention timestamp has not expired.
     ///
     /// The index lacks only the upload id. A synthetic id that starts at the retention timestamp retains the
     /// piece equally long.
@@ -342,11 +361,13 @@ impl Compactor {
                 else {
                     continue;
                 };
+
                 let is_there = there(&located.position);
                 let is_held = held_until_ms >= self.stats.fenced_before_ms();
                 if located.state == PieceState::Trash || !(is_there || is_held) {
                     continue;
                 }
+
                 let header = PieceHeader {
                     pool: key.pool,
                     chunk: key.chunk,
@@ -361,6 +382,7 @@ impl Compactor {
                     false => Carried::Stamp(header),
                 });
             }
+
             after = page.last().copied();
             if page.len() < PAGE {
                 return Ok(());
@@ -375,7 +397,7 @@ impl Compactor {
         done.recv().map_err(|_| SkipReason::Closing)
     }
 
-    /// Returns what must be copied of a record, or `None` if the record is garbage.
+    /// Returns the record to write in place of `entry`, or `None` if `entry` is garbage.
     fn if_live(
         &self,
         entry: &Entry,
@@ -390,6 +412,7 @@ impl Compactor {
                 else {
                     return Ok(None);
                 };
+
                 if held.located.position == position {
                     return Ok(Some(Carried::Piece(*header, position, length)));
                 }
@@ -418,6 +441,8 @@ impl Compactor {
         started >= held.held_until_ms.max(self.stats.fenced_before_ms())
     }
 
+    /// Copies a batch of live records to the end of the journal, and points the index at the
+    /// copies.
     pub(super) fn carry(&self, batch: &[Carried]) -> Result<(), SkipReason> {
         let pieces: Vec<(PoolChunk, Position)> = batch
             .iter()
@@ -426,9 +451,11 @@ impl Compactor {
                 _ => None,
             })
             .collect();
+
         let (sender, answers) = mpsc::channel();
         self.send(IndexOp::BeginMoves(pieces, sender))?;
         let mut still = answers.recv().map_err(|_| SkipReason::Closing)?.into_iter();
+
         let mut records = Vec::new();
         let mut moves = Vec::new();
         let mut io_fault = None;
@@ -446,6 +473,7 @@ impl Compactor {
                         }
                         continue;
                     }
+
                     moves.push(Move {
                         key: header.key(),
                         from: *position,
@@ -471,10 +499,12 @@ impl Compactor {
                 }
             }
         }
+
         let outcome = match io_fault {
             Some(io_fault) => Err(io_fault),
             None => self.append(records, &mut moves),
         };
+
         // End the moves even if copying failed.
         let (sender, ended) = mpsc::channel();
         self.send(IndexOp::EndMoves(moves, sender))?;
@@ -492,10 +522,12 @@ impl Compactor {
         if records.is_empty() {
             return Ok(());
         }
+
         let mut positions = self.append_once(records.clone());
         if matches!(positions, Err(wmall_journal::AppendError::Full)) && self.ballast.drop_it() {
             positions = self.append_once(std::mem::take(&mut records));
         }
+
         for (of, position) in of.into_iter().zip(positions?) {
             if let Some(i) = of {
                 moves[i].to = Some(position);
@@ -518,6 +550,7 @@ impl Compactor {
                 });
             waiting.push(receiver);
         }
+
         let mut positions = Vec::with_capacity(waiting.len());
         for receiver in waiting {
             positions.extend(
@@ -545,9 +578,11 @@ impl Compactor {
             Err(error) if IoFault::of(&error) == IoFault::Medium => return Ok(None),
             read => read?,
         };
+
         if *blake3::hash(&bytes).as_bytes() != header.digest() {
             return Ok(None);
         }
+
         let payload = vec![bytes.into()];
         Ok(Some(Record {
             kind: KIND_COPY,
@@ -566,6 +601,7 @@ impl Compactor {
             disk = %self.name, chunk = %header.chunk,
             "compaction found a corrupt piece"
         );
+
         let held = self
             .reader
             .held(&header.key())?
@@ -574,6 +610,7 @@ impl Compactor {
         let Some(IndexEntry { located, .. }) = held else {
             return Ok(());
         };
+
         if must_stay(&located, &self.reader, &self.stats)? {
             self.stats.add_corrupt(header.key());
             return Err(SkipReason::Bad);
@@ -588,9 +625,11 @@ impl Compactor {
         if !written.recv().map_err(|_| SkipReason::Closing)? {
             return Err(SkipReason::Closing);
         }
+
         if self.stats.live_bytes().get(&segment).copied().unwrap_or(0) > 0 {
             return Err(SkipReason::StillWanted);
         }
+
         self.journal.retire(segment).map_err(SkipReason::Retire)?;
         self.send(IndexOp::Retired(segment))
     }
@@ -618,6 +657,7 @@ fn batch_length(carried: &[Carried]) -> usize {
         };
         bytes <= BATCH_BYTES
     };
+
     carried
         .iter()
         .take(BATCH_RECORDS)

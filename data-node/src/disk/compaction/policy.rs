@@ -1,10 +1,10 @@
 //! Chooses the next segment to compact. Does no I/O.
 //!
-//! Compaction costs in proportion to a segment's live data and reclaims its dead data. While the disk has
-//! ample free space, a segment must be half dead to qualify. The threshold drops as the disk fills, because
-//! dead bytes count towards the completeness ratio and the capacity warning at 0.70 should reflect live data.
-//! At or above the warning level, at most a fraction [`DEAD_RATIO_AT_WARNING`] of the disk stays dead for longer than
-//! compaction takes.
+//! Compaction costs in proportion to a segment's live data and reclaims its dead data. While the
+//! disk has ample free space, a segment must be half dead to qualify. The threshold drops as the
+//! disk fills, because dead bytes count towards the fill ratio and the capacity warning at 0.70
+//! should reflect live data. At or above the warning level, at most a fraction
+//! [`DEAD_RATIO_AT_WARNING`] of the disk stays dead for longer than compaction takes.
 //!
 //! A sealed segment has unused space at its end, where the next piece did not fit. That is not garbage:
 //! copying the same pieces would leave the same gap. A segment found to have too little garbage is therefore
@@ -45,6 +45,7 @@ pub(in crate::disk) fn min_dead_ratio(fill: f64, full: bool) -> f64 {
     if full {
         return DEAD_RATIO_WHEN_FULL;
     }
+
     let way = ((fill - LOW_FILL_RATIO) / (ALARM - LOW_FILL_RATIO)).clamp(0.0, 1.0);
     DEAD_RATIO_DEFAULT + (DEAD_RATIO_AT_WARNING - DEAD_RATIO_DEFAULT) * way
 }
@@ -61,6 +62,8 @@ impl Unprofitable {
             .insert(segment.number, (segment.live_bytes, oldest, garbage));
     }
 
+    /// Returns whether an earlier measurement of `segment` still applies and found too little
+    /// garbage.
     fn rules_out(&self, segment: &Sealed, oldest: u64, least: f64) -> bool {
         self.0
             .get(&segment.number)
@@ -120,6 +123,7 @@ mod tests {
         let next = |least| {
             pick_segment(&segments, 3, &mut Unprofitable::default(), least).map(|s| s.number)
         };
+
         assert_eq!(next(0.5), Some(4));
         assert_eq!(next(0.95), None);
         assert_eq!(
@@ -136,6 +140,7 @@ mod tests {
             pick_segment(&segments, 3, &mut unprofitable, 0.1),
             Some(segments[0])
         );
+
         unprofitable.record(segments[0], 3, 0.06);
         assert_eq!(
             pick_segment(&segments, 3, &mut unprofitable, 0.1),
@@ -147,6 +152,7 @@ mod tests {
             Some(segments[0]),
             "less is worth it now"
         );
+
         let fewer = [sealed(3, 80), sealed(4, 100)];
         assert_eq!(
             pick_segment(&fewer, 3, &mut unprofitable, 0.1),

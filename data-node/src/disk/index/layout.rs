@@ -72,6 +72,7 @@ pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {
     out.extend_from_slice(&located.length.to_le_bytes());
     out.push(located.slot);
     out.push(located.state as u8 | if located.shard.is_some() { IS_SHARD } else { 0 });
+
     if let Some(Shard {
         digest,
         chunk_length,
@@ -81,6 +82,7 @@ pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {
         out.extend_from_slice(&chunk_length.to_le_bytes());
         out.extend_from_slice(&located.row_version.to_le_bytes());
     }
+
     out.extend_from_slice(&held.held_until_ms.to_le_bytes());
     out
 }
@@ -88,6 +90,7 @@ pub(super) fn encode_held(held: &IndexEntry) -> Vec<u8> {
 pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
     let (segment, offset) = decode_pair(bytes.get(..16)?)?;
     let (&[a, b, c, d, slot, flags], mut mark) = bytes.get(16..)?.split_first_chunk::<6>()?;
+
     let mut shard = None;
     let mut row_version = 0;
     if flags & IS_SHARD != 0 {
@@ -101,12 +104,14 @@ pub(super) fn decode_held(bytes: &[u8]) -> Option<IndexEntry> {
         });
         mark = rest;
     }
+
     let state = match flags & !IS_SHARD {
         0 => PieceState::Staged,
         1 => PieceState::Live,
         2 => PieceState::Trash,
         _ => return None,
     };
+
     let held_until_ms = u64::from_le_bytes(mark.try_into().ok()?);
     let length = u32::from_le_bytes([a, b, c, d]);
     let position = Position { segment, offset };

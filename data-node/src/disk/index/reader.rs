@@ -17,6 +17,7 @@ use super::{IndexEntry, PieceLocation, PieceState};
 pub(crate) struct IndexReader(pub(super) Arc<dyn Store>);
 
 impl IndexReader {
+    /// Returns a piece's entry in any state, including trash.
     pub(crate) fn held(&self, key: &PoolChunk) -> Result<Option<IndexEntry>, StoreError> {
         let Some(bytes) = self.0.get(&piece_key(key))? else {
             return Ok(None);
@@ -45,10 +46,12 @@ impl IndexReader {
         Ok(pairs.iter().filter_map(|(key, _)| parse_key(key)).collect())
     }
 
-    /// Returns up to `limit` keys of staged pieces that sort after `after`, and where to continue.
+    /// Returns up to `limit` keys of staged pieces that sort after `after`, and the cursor for the
+    /// next call.
     ///
-    /// Every committed piece leaves a deleted key here, which a scan has to step over. One call therefore covers only the chunk
-    /// ids that share their first `depth` bytes, and may return no key.
+    /// Every committed piece leaves a deleted key in the list of staged pieces, which a scan has to
+    /// skip. One call therefore covers only the chunk ids that share their first `depth` bytes, and
+    /// may return no key.
     pub(crate) fn staged(
         &self,
         after: Option<&PoolChunk>,
@@ -58,18 +61,21 @@ impl IndexReader {
         let Some(mut end) = self.pieces(after, 1)?.pop() else {
             return Ok((Vec::new(), None));
         };
+
         end.chunk.0[depth..].fill(0xff);
         let mut prefix = kind_key(STAGED, &end);
         prefix.truncate(prefix.len() - size_of::<ChunkId>() + depth);
         let after = after
             .map(|after| kind_key(STAGED, after))
             .filter(|after| after.starts_with(&prefix));
+
         let keys = Vec::from_iter(
             self.0
                 .scan(&prefix, after.as_deref(), limit)?
                 .iter()
                 .filter_map(|(key, _)| parse_key(key)),
         );
+
         let next = keys.get(limit - 1).copied().unwrap_or(end);
         Ok((keys, Some(next)))
     }
@@ -96,6 +102,7 @@ impl IndexReader {
         let mut first = piece_key(&PoolChunk { pool, chunk: low });
         first.pop();
         let after = after.map_or(first, piece_key);
+
         let pairs = self.0.scan(&[PIECES], Some(&after), limit)?;
         let keys = pairs.iter().filter_map(|(key, _)| parse_key(key));
         Ok(keys

@@ -24,6 +24,7 @@ impl Index {
             held_until_ms: held.held_until_ms.max(mark),
             ..held
         });
+
         match held {
             Some(held)
                 if held.located.position >= position || held.located.is_later_than(header) =>
@@ -54,6 +55,7 @@ impl Index {
         if !trash {
             self.discount(&held.located);
         }
+
         let PieceHeader {
             slot,
             shard,
@@ -68,6 +70,7 @@ impl Index {
             row_version,
             state: held.located.state,
         };
+
         if !trash {
             self.count(&held.located);
         }

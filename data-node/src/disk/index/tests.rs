@@ -70,10 +70,12 @@ fn pieces_are_counted_once_and_keep_what_holds_them() {
         Journal::record_bytes(header_length(None), 10)
     );
     assert_eq!(index.reader().staged(None, 10, 0).unwrap().0, [key(3)]);
+
     change(&mut index, |i, b| {
         assert!(i.mark_committed(b, &key(3)).unwrap());
         i.set_feed(b, 77, 3);
     });
+
     insert(&mut index, 3, 7, at(2, 256));
     let held = index.reader().held(&key(3)).unwrap().unwrap();
     assert_eq!(
@@ -86,6 +88,7 @@ fn pieces_are_counted_once_and_keep_what_holds_them() {
         (0, Journal::record_bytes(header_length(None), 10))
     );
     assert!(index.reader().staged(None, 10, 0).unwrap().0.is_empty());
+
     index.reader().flush();
     drop(index);
     let (index, from) = Index::open(&folder.path().join("index")).unwrap();
@@ -105,6 +108,7 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
     let (_folder, mut index) = open();
     insert(&mut index, 1, 5, at(1, 64));
     assert!(change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap());
+
     // A newer upload of the same bytes raises the retention timestamp; an older one does not lower it.
     assert!(change(&mut index, |i, b| i.promise(b, &header(1, 9), at(1, 90))).unwrap());
     assert!(change(&mut index, |i, b| i.promise(b, &header(1, 4), at(1, 91))).unwrap());
@@ -114,6 +118,7 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
         index.reader().get(&key(1)).unwrap().unwrap().state,
         PieceState::Staged
     );
+
     // The chunk is committed and deleted. Its receipt stays valid until the fence passes the upload.
     assert!(change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap());
     change(&mut index, |i, b| i.set_fence(b, 9));
@@ -122,6 +127,7 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
         None,
         "the upload of 9 may still commit"
     );
+
     change(&mut index, |i, b| i.set_fence(b, 10));
     change(&mut index, |i, b| i.set_fence(b, 8));
     assert_eq!(index.fenced_before_ms, 10, "the fence only rises");
@@ -141,6 +147,7 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
         !change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap(),
         "nor committed"
     );
+
     // A piece stored again before the tombstone is durable survives that tombstone.
     insert(&mut index, 1, 12, at(1, 200));
     change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(1, 64))).unwrap();
@@ -157,6 +164,7 @@ fn a_piece_is_held_until_the_fence_passes_its_mark_whatever_is_committed_and_del
 fn a_piece_that_replaces_a_rotten_one_is_held_as_long() {
     let (_folder, mut index) = open();
     insert(&mut index, 1, 50, at(1, 64));
+
     let held = index.reader().held(&key(1)).unwrap().unwrap();
     change(&mut index, |i, b| i.discard(b, &key(1), held)).unwrap();
     insert(&mut index, 1, 5, at(1, 200));
@@ -171,6 +179,7 @@ fn a_moved_piece_is_where_it_was_moved_to_and_dead_where_it_was() {
     let (_folder, mut index) = open();
     insert(&mut index, 1, 5, at(1, 64));
     change(&mut index, |i, b| i.mark_committed(b, &key(1))).unwrap();
+
     assert!(change(&mut index, |i, b| i.moved(b, &key(1), at(1, 64), at(4, 64))).unwrap());
     assert!(!change(&mut index, |i, b| i.moved(b, &key(1), at(1, 64), at(5, 64))).unwrap());
     let held = index.reader().held(&key(1)).unwrap().unwrap();
@@ -183,6 +192,7 @@ fn a_moved_piece_is_where_it_was_moved_to_and_dead_where_it_was() {
         (at(4, 64), PieceState::Live, 5)
     );
     assert_eq!((index.live_bytes[&1], index.counts.pieces), (0, 1));
+
     // On replay, a copy changes only the position, and an older copy changes nothing.
     let copy = Entry::Copy(header(1, 5));
     change(&mut index, |i, b| i.enter(b, &copy, at(6, 64), 10)).unwrap();
@@ -207,17 +217,20 @@ fn stamp_that_precedes_its_moved_piece_survives_a_rebuild() {
         i.enter(b, &Entry::Stamp(header(1, 50)), at(7, 64), 0)
     })
     .unwrap();
+
     // A tombstone for an earlier record of the piece follows the stamp.
     change(&mut index, |i, b| i.apply_tombstone(b, &key(1), at(2, 64))).unwrap();
     change(&mut index, |i, b| {
         i.enter(b, &Entry::Copy(header(1, 5)), at(9, 64), 10)
     })
     .unwrap();
+
     index.replayed();
     assert_eq!(
         index.reader().held(&key(1)).unwrap().unwrap().held_until_ms,
         50
     );
+
     // After replay, a stamp for an absent piece has no effect.
     assert!(!change(&mut index, |i, b| i.promise(b, &header(2, 90), at(9, 99))).unwrap());
     insert(&mut index, 2, 70, at(9, 128));
@@ -240,6 +253,7 @@ fn a_copy_keeps_the_mark_of_what_it_was_copied_from() {
         i.enter(b, &Entry::Copy(header(1, 25)), at(4, 64), 10)
     })
     .unwrap();
+
     let held = index.reader().held(&key(1)).unwrap().unwrap();
     assert_eq!((held.located.position, held.held_until_ms), (at(6, 64), 30));
 }
@@ -264,6 +278,7 @@ fn a_damaged_entry_is_an_error() {
             located,
             held_until_ms: 77,
         };
+
         let bytes = encode_held(&held);
         assert_eq!(decode_held(&bytes), Some(held));
         assert_eq!(decode_held(&bytes[..bytes.len() - 1]), None);
@@ -289,6 +304,7 @@ fn late_write_with_old_row_version_does_not_replace_a_shard() {
             index.piece(batch, &header, at(1, offset), 10).unwrap()
         })
     };
+
     assert!(enter(put(1, 3), 8));
     assert!(!enter(put(0, 2), 16), "another slot, by an older row");
     assert!(enter(put(1, 2), 24), "its own slot");
@@ -304,6 +320,7 @@ fn a_scan_of_staged_pieces_stops_at_the_end_of_each_range() {
     let (_directory, mut index) = open();
     (1..=4).for_each(|n| insert(&mut index, n, 5, at(1, 64 * u64::from(n))));
     change(&mut index, |i, b| i.mark_committed(b, &key(2)).unwrap());
+
     let pages = |limit, depth| {
         let page =
             |after: Option<PoolChunk>| index.reader().staged(after.as_ref(), limit, depth).unwrap();
@@ -314,6 +331,7 @@ fn a_scan_of_staged_pieces_stops_at_the_end_of_each_range() {
             .map(|(keys, _)| keys),
         )
     };
+
     assert_eq!(
         pages(10, 1),
         [vec![key(1)], vec![], vec![key(3)], vec![key(4)], vec![]]

@@ -60,6 +60,7 @@ impl DiskStore {
         slot: u8,
     ) -> Result<Vec<ChunkId>, StoreError> {
         const PAGE: usize = 1024;
+
         let mut live = Vec::new();
         let mut after = None;
         loop {
@@ -74,6 +75,7 @@ impl DiskStore {
                     live.push(key.chunk);
                 }
             }
+
             after = page.last().copied().filter(|_| page.len() == PAGE);
             if after.is_none() {
                 return Ok(live);
@@ -81,8 +83,8 @@ impl DiskStore {
         }
     }
 
-    /// Returns a page of the pieces that are not known to be committed, and where to continue. Its time is bounded, so a page
-    /// may be empty before the end.
+    /// Returns a page of the pieces that are not known to be committed, and the cursor for the next
+    /// page. The scan has a time limit, so an empty page does not mean that the listing has ended.
     pub(crate) fn staged(
         &self,
         mut after: Option<PoolChunk>,
@@ -90,9 +92,13 @@ impl DiskStore {
     ) -> Result<(Vec<PoolChunk>, Option<PoolChunk>), StoreError> {
         const MAX_TIME: std::time::Duration = std::time::Duration::from_millis(50);
         const PIECES_PER_SCAN: u64 = 1 << 17;
+
+        // Use a chunk id prefix long enough that one index scan covers at most about
+        // `PIECES_PER_SCAN` pieces.
         let depth = (self.usage().pieces / PIECES_PER_SCAN)
             .checked_ilog(256)
             .map_or(0, |bytes| bytes as usize + 1);
+
         let started = std::time::Instant::now();
         let mut page = Vec::new();
         loop {

@@ -117,11 +117,13 @@ async fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
             .unwrap()
             .path();
         let earlier = std::fs::read(&segment).unwrap();
+
         put(&open(folder.path()), b"second").await;
         std::fs::write(segment, earlier).unwrap();
         if has_other_damage {
             std::fs::write(folder.path().join("segments/retired"), b"damaged").unwrap();
         }
+
         let disk = open(folder.path());
         assert_eq!(
             (disk.usage().pieces, disk.reader.lost().unwrap()),
@@ -136,6 +138,7 @@ async fn a_piece_outlives_its_index() {
     Superblock::format(folder.path()).unwrap();
     let disk = open(folder.path());
     let contents: Vec<Vec<u8>> = (0..50u8).map(|i| vec![i; 1000 + usize::from(i)]).collect();
+
     for content in &contents {
         let receipt = put(&disk, content).await;
         let public = ed25519_zebra::VerificationKey::from(&disk.superblock.key);
@@ -143,6 +146,7 @@ async fn a_piece_outlives_its_index() {
         assert_eq!(receipt.receipt.length as usize, content.len());
     }
     drop(disk);
+
     // All pieces are recovered from the journal, with or without the index.
     for wipe in [false, true] {
         if wipe {
@@ -166,11 +170,13 @@ async fn a_rotten_piece_is_seen() {
     put(&disk, &content).await;
     let located = disk.locate(&key(&content)).unwrap().unwrap();
     assert_eq!(disk.check(&key(&content)).unwrap(), PieceCheck::Good);
+
     let path = folder.path().join("segments/0000000000.seg");
     let mut bytes = std::fs::read(&path).unwrap();
     let at = located.payload_offset() as usize + 4000;
     bytes[at] ^= 1;
     std::fs::write(&path, bytes).unwrap();
+
     assert_eq!(disk.check(&key(&content)).unwrap(), PieceCheck::Bad);
     assert_eq!(
         disk.stamp(header(&content, 2)).await.unwrap(),
@@ -188,19 +194,23 @@ async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
     small.max_bytes = 100 << 20;
     let disk = DiskStore::open(&small, CLUSTER).unwrap();
     disk.set_id(DiskId(1));
+
     let contents: Vec<Vec<u8>> = (1..=4u8).map(|i| vec![i; 12 << 20]).collect();
     for content in &contents {
         put(&disk, content).await;
     }
+
     let refused = try_put(&disk, &vec![9; 12 << 20], 1).await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::DiskFull);
     assert!(disk.usage().full && !disk.usage().failed);
     assert_eq!(content_of(&disk, &contents[0]), contents[0]);
+
     // Delete three of the four. Compaction copies the survivor into the reserve and frees space.
     let mut items: Vec<FeedItem> = contents.iter().map(|c| committed(c)).collect();
     items.push(fenced(2));
     items.extend(contents[1..].iter().map(|c| FeedItem::Deleted(key(c))));
     disk.follow(items, Some((7, 0)));
+
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
     while disk.usage().full {
         assert!(
@@ -210,6 +220,7 @@ async fn a_full_disk_says_so_reads_on_and_deletes_its_way_out() {
         );
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
+
     assert_eq!(content_of(&disk, &contents[0]), contents[0]);
     assert_eq!(disk.usage().pieces, 1);
     try_put(&disk, &vec![9; 12 << 20], 1).await.unwrap();
@@ -222,12 +233,14 @@ fn a_second_process_and_a_foreign_folder_are_refused() {
         DiskStore::open(&config(folder.path()), CLUSTER),
         Err(DiskError::Format(FormatError::NotFormatted(_)))
     ));
+
     Superblock::format(folder.path()).unwrap();
     let _first = open(folder.path());
     assert!(matches!(
         DiskStore::open(&config(folder.path()), CLUSTER),
         Err(DiskError::Folder(FolderError::Locked(_)))
     ));
+
     let foreign = tempfile::tempdir().unwrap();
     std::fs::write(foreign.path().join("thesis.txt"), "mine").unwrap();
     assert!(matches!(
@@ -247,20 +260,24 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     for content in [&gone, &claimed, &again] {
         put(&disk, content).await;
     }
+
     // A second upload gets a receipt for the stored piece, which retains it.
     assert!(disk.stamp(header(&claimed, 5)).await.unwrap().is_some());
+
     let all = [&gone, &claimed, &again];
     let mut items: Vec<FeedItem> = all.iter().map(|c| committed(c)).collect();
     items.push(fenced(2));
     items.extend(all.iter().map(|c| FeedItem::Deleted(key(c))));
     disk.follow(items, Some((10, 0)));
     wait_idle(&disk);
+
     assert_eq!(
         disk.stamp(header(&again, 6)).await.unwrap(),
         None,
         "trash can't be promised"
     );
     try_put(&disk, &again, 6).await.unwrap();
+
     let check = |disk: &DiskStore| {
         assert_eq!(disk.locate(&key(&gone)).unwrap(), None);
         assert_eq!(content_of(disk, &claimed), claimed);
@@ -269,12 +286,14 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
     };
     check(&disk);
     drop(disk);
+
     for wipe in [false, true] {
         if wipe {
             std::fs::remove_dir_all(folder.path().join("index")).unwrap();
         }
         check(&open(folder.path()));
     }
+
     // The fence passes the uncommitted uploads, so their receipts no longer retain the pieces.
     let disk = open(folder.path());
     disk.follow(vec![FeedItem::Fenced { before_ms: 7 }], Some((11, 0)));
@@ -284,6 +303,7 @@ async fn a_deleted_piece_stays_gone_and_one_that_is_promised_stays() {
         2,
         "whether they are committed, others know"
     );
+
     let known = PiecesKnown {
         committed: vec![key(&again)],
         fenced_before_ms: 7,
@@ -304,6 +324,7 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
     try_put(&store, &content, 1).await.unwrap();
     store.follow(vec![committed(&content), fenced(2)], Some((5, 0)));
     wait_idle(&store);
+
     let from = store.locate(&key(&content)).unwrap().unwrap().position;
     let (sender, answers) = mpsc::channel();
     store
@@ -311,8 +332,10 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
         .send(IndexOp::BeginMoves(vec![(key(&content), from)], sender))
         .unwrap();
     assert_eq!(answers.recv().unwrap(), [true]);
+
     store.follow(vec![FeedItem::Deleted(key(&content))], Some((6, 0)));
     try_put(&store, &content, 20).await.unwrap();
+
     let copy = Record {
         kind: super::super::piece::KIND_COPY,
         meta: header(&content, 1).encode(),
@@ -325,6 +348,7 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
         .unwrap()
         .first()
         .copied();
+
     let (sender, ended) = mpsc::channel();
     let done = super::super::index_writer::Move {
         key: key(&content),
@@ -342,6 +366,7 @@ async fn a_piece_that_comes_again_while_it_is_moved_outlives_the_tombstone_of_th
         content,
         "it was promised to the second upload"
     );
+
     drop(store);
     let store = simulated(&disk.killed(), Arc::default()).unwrap();
     assert_eq!(
@@ -364,6 +389,7 @@ async fn what_the_metadata_nodes_do_not_know_goes_unless_deletion_is_held() {
     put(&disk, &known).await;
     put(&disk, &unknown).await;
     try_put(&disk, &young, 50).await.unwrap();
+
     let asked: Vec<PoolChunk> = [&known, &unknown, &young].map(|c| key(c)).to_vec();
     assert_eq!(disk.pieces(None, 10).unwrap().len(), 3);
     let answer = |deletion_held| PiecesKnown {
@@ -371,9 +397,11 @@ async fn what_the_metadata_nodes_do_not_know_goes_unless_deletion_is_held() {
         fenced_before_ms: 20,
         deletion_held,
     };
+
     disk.reconcile(asked.clone(), answer(true));
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 3);
+
     disk.reconcile(asked, answer(false));
     wait_idle(&disk);
     let state = |content: &[u8]| disk.locate(&key(content)).unwrap().map(|l| l.state);
@@ -404,6 +432,7 @@ fn simulated(disk: &SimDisk, index: Arc<MemoryStore>) -> Result<Arc<DiskStore>, 
         segment_bytes: SEGMENT,
         nonce,
     };
+
     let store = DiskStore::assemble(&config(std::path::Path::new("/nowhere")), parts)?;
     store.set_id(DiskId(1));
     Ok(Arc::new(store))
@@ -415,7 +444,7 @@ fn bytes(n: u8) -> Vec<u8> {
     vec![n; 900 + usize::from(n)]
 }
 
-/// Outcomes that the store confirmed during `history`.
+/// Outcomes that the store confirmed during the workload.
 #[derive(Default)]
 struct Confirmed {
     /// Pieces that got a receipt and were not deleted.
@@ -432,6 +461,7 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
     let Ok(store) = simulated(disk, view) else {
         return told;
     };
+
     for n in 0..16u8 {
         if try_put(&store, &bytes(n), 1).await.is_ok() {
             told.promised.push(n);
@@ -445,6 +475,7 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
         Some((5, 0)),
     );
     let claimed = matches!(store.stamp(header(&bytes(4), 9)).await, Ok(Some(_)));
+
     // Piece 4 survives deletion because another upload stamped it. Piece 5 is put again afterwards.
     let deleted = [0u8, 1, 4, 5, 8, 9, 10];
     store.follow(
@@ -455,6 +486,7 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
         Some((6, 0)),
     );
     wait_idle(&store);
+
     let had = told.promised.clone();
     told.promised
         .retain(|n| (*n == 4 && claimed) || !deleted.contains(n));
@@ -465,9 +497,11 @@ async fn history(disk: &SimDisk, view: Arc<MemoryStore>) -> Confirmed {
         .filter(gone)
         .copied()
         .collect();
+
     if try_put(&store, &bytes(5), 20).await.is_ok() {
         told.promised.push(5);
     }
+
     let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
     for segment in [2, 0, 1, 4] {
         let (_open, stop) = mpsc::channel();
@@ -487,6 +521,7 @@ async fn disk_above_warning_level_is_compacted_once() {
     for n in 0..30 {
         try_put(&store, &content(n), 1).await.unwrap();
     }
+
     store.follow(
         (0..30)
             .map(|n| committed(&content(n)))
@@ -501,6 +536,7 @@ async fn disk_above_warning_level_is_compacted_once() {
         Some((6, 0)),
     );
     wait_idle(&store);
+
     let before = store.journal.segments();
     assert!(before.len() >= 10, "{before:?}");
     let (_open, stop) = mpsc::channel();
@@ -511,11 +547,13 @@ async fn disk_above_warning_level_is_compacted_once() {
         before,
         "the disk has room, and a third is not worth it"
     );
+
     compactor.room = 8 * SEGMENT;
     assert!(compactor.sweep(&stop).is_continue());
     let after = store.journal.segments();
     assert!(after.len() <= 8, "{after:?}");
     assert_eq!(inventory(&store).len(), 20);
+
     assert!(compactor.sweep(&stop).is_continue());
     assert_eq!(
         store.journal.segments(),
@@ -550,6 +588,7 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
     );
     assert_eq!(told.buried, [0, 1, 8, 9, 10]);
     assert_eq!(told.promised, [2, 3, 4, 6, 7, 11, 12, 13, 14, 15, 5]);
+
     for at in 1..=whole.operations() + 4 {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
@@ -557,6 +596,7 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
             let told = history(&disk, Arc::default()).await;
             let after = disk.crash(how, at);
             let context = format!("power cut at {at}, {how:?}");
+
             // The index is never trusted after a power cut.
             let store =
                 simulated(&after, Arc::default()).unwrap_or_else(|e| panic!("{context}: {e:?}"));
@@ -573,6 +613,7 @@ async fn a_power_cut_at_any_operation_of_compaction_loses_nothing_and_brings_not
                     "{context}: {n} was deleted and is back"
                 );
             }
+
             // Recovery is idempotent, and the disk accepts writes afterwards.
             let counts = (
                 store.usage().pieces,
@@ -606,6 +647,7 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
     let store = simulated(&whole.killed(), Arc::default()).unwrap();
     let segments = store.journal.segments();
     drop(store);
+
     let mut state = 11u64;
     let mut rng = |sides: u64| {
         state = state
@@ -613,6 +655,7 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
             .wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % sides
     };
+
     let mut noticed = 0;
     for flip in 0..1000 {
         let segment = segments[rng(segments.len() as u64) as usize];
@@ -620,12 +663,14 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
         let disk = whole.killed();
         disk.flip(&format!("{segment:010}.seg"), at);
         let context = format!("flip {flip}: segment {segment}, byte {at}");
+
         let store = match simulated(&disk, Arc::default()) {
             Ok(store) => store,
             Err(error) => panic!("{context}: {error:?}"),
         };
         wait_idle(&store);
         let corrupt = store.take_corrupt(1000);
+
         for n in &told.promised {
             let key = key(&bytes(*n));
             let content = bytes(*n);
@@ -642,6 +687,7 @@ async fn a_flipped_byte_in_a_segment_is_never_returned_and_never_overlooked() {
             }
         }
     }
+
     assert!(noticed > 200, "{noticed} noticed");
 }
 
@@ -651,6 +697,7 @@ fn a_flipped_byte_in_the_superblock_is_refused() {
     let made = Superblock::format(folder.path()).unwrap();
     let path = folder.path().join("disk.json");
     let content = std::fs::read(&path).unwrap();
+
     for at in 0..content.len() {
         for bit in [1, 0x20] {
             let mut flipped = content.clone();
@@ -686,16 +733,19 @@ fn places(store: &DiskStore) -> Vec<(PoolChunk, Position)> {
 async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step() {
     let whole = SimDisk::new();
     history(&whole, Arc::default()).await;
+
     for at in 1..=whole.operations() + 4 {
         let disk = SimDisk::new();
         let view = Arc::new(MemoryStore::default());
         disk.fail_at(at, Fault::PowerCut);
         let told = history(&disk, view.clone()).await;
+
         for (how, view) in [("as flushed", Arc::new(view.as_flushed())), ("whole", view)] {
             let context = format!("kill at {at}, view {how}");
             let after = disk.killed();
             let store = simulated(&after, view).unwrap_or_else(|e| panic!("{context}: {e:?}"));
             wait_idle(&store);
+
             let there = inventory(&store);
             for n in &told.promised {
                 assert!(
@@ -709,6 +759,7 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
                     "{context}: {n} was deleted and is back"
                 );
             }
+
             // The live bytes of each segment match a recount of the pieces.
             let mut recount = std::collections::BTreeMap::new();
             for key in &there {
@@ -720,6 +771,7 @@ async fn a_kill_at_any_operation_of_compaction_leaves_index_and_segments_in_step
             let wanted: std::collections::BTreeMap<u64, u64> =
                 wanted.into_iter().filter(|(_, n)| *n > 0).collect();
             assert_eq!(wanted, recount, "{context}");
+
             // The index matches one that is rebuilt from the segments alone.
             let before = places(&store);
             drop(store);
@@ -773,6 +825,7 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
     let second = vec![3u8; 451];
     let old = shard_header(&content, &first, 0, 3);
     let new = shard_header(&content, &second, 4, 9);
+
     put_shard(&store, old, &first).await.unwrap();
     let receipt = put_shard(&store, new, &second).await.unwrap().receipt;
     assert_eq!(
@@ -784,8 +837,10 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
         content.len(),
         "a receipt signs the length of the chunk"
     );
+
     let late = put_shard(&store, shard_header(&content, &first, 0, 4), &first).await;
     assert_eq!(late.unwrap_err().code, ErrorCode::StaleRow);
+
     store.follow(vec![committed(&content)], Some((5, 0)));
     wait_idle(&store);
     let copy = Record {
@@ -796,6 +851,7 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
     };
     let to = store.journal.append_and_wait(vec![copy]).unwrap()[0];
     drop(store);
+
     let store = simulated(&disk.killed(), Arc::default()).unwrap();
     let located = store.locate(&key(&content)).unwrap().unwrap();
     assert_eq!(
@@ -804,6 +860,7 @@ async fn a_shard_that_compaction_moved_is_what_a_rebuild_finds_whatever_was_befo
     );
     assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
     assert_eq!(store.read(&located, 0, 451).unwrap(), second);
+
     assert!(store.stamp(new).await.unwrap().is_some());
     assert!(
         store

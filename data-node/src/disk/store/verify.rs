@@ -47,10 +47,12 @@ impl DiskStore {
             if self.hashes_to(key, &located)? {
                 return Ok(Look::Good(located));
             }
+            // Two failures at the same position mean that the piece is bad and was not just moved.
             if before.replace(located.position) == Some(located.position) {
                 break;
             }
         }
+
         Ok(before.map_or(Look::Absent, Look::Bad))
     }
 
@@ -73,6 +75,7 @@ impl DiskStore {
         };
         let turn = tokio::time::timeout(PERMIT_TIMEOUT, self.turns.clone().acquire_owned()).await;
         let turn = turn.map_err(|_| busy())?.map_err(RpcError::internal)?;
+
         let store = self.clone();
         let looking = move || {
             let looked = store.look(&key);
@@ -126,6 +129,7 @@ impl DiskStore {
             };
             at += n;
         }
+
         Ok(*hasher.finalize().as_bytes() == located.digest(key))
     }
 
@@ -138,6 +142,7 @@ impl DiskStore {
         if must_stay(&located, &self.reader, &self.stats).map_err(RpcError::internal)? {
             return Ok(false);
         }
+
         let Look::Bad(at) = self.look(key)? else {
             return Ok(false);
         };

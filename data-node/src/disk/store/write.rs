@@ -45,11 +45,13 @@ impl DiskStore {
         if self.stats.failed() {
             return Err(fenced(&self.name, "its index failed"));
         }
+
         // Fail fast: a put that waits for a hung disk ties up shared memory until its deadline.
         let under_way = self.journal.write_under_way();
         if under_way >= Duration::from_millis(SLOW_DISK_MS) {
             return Err(stalled(&self.name, under_way));
         }
+
         if self.stats.full() {
             Err(full(&self.name))
         } else {
@@ -84,6 +86,7 @@ impl DiskStore {
         if let Err(error) = self.check_writable() {
             return vec![Err(error); pieces.len()];
         }
+
         #[cfg(feature = "testing")]
         if crate::injected::active().false_receipts {
             return pieces
@@ -91,6 +94,7 @@ impl DiskStore {
                 .map(|piece| self.signer.promise(&piece.header, piece.length()))
                 .collect();
         }
+
         let entry = |piece: NewPiece| {
             let length = piece.length();
             let NewPiece {
@@ -108,6 +112,7 @@ impl DiskStore {
             };
             (record, header, length)
         };
+
         let results = self
             .append(
                 pieces.into_iter().map(entry).collect(),
@@ -115,6 +120,7 @@ impl DiskStore {
                 |due| Some(IndexOp::Pieces(due)),
             )
             .await;
+
         let moved = || {
             RpcError::new(
                 ErrorCode::StaleRow,
@@ -141,6 +147,7 @@ impl DiskStore {
         if located.slot != header.slot || !located.matches_header(&header) {
             return Ok(None);
         }
+
         let record = Record {
             kind: KIND_STAMP,
             meta: header.encode(),
@@ -166,6 +173,7 @@ impl DiskStore {
         entered: impl FnOnce(Vec<(DueReceipt, Position)>) -> Option<IndexOp> + Send + 'static,
     ) -> Vec<Result<Option<SignedReceipt>, RpcError>> {
         let _frame = Frame::enter("write and sync");
+
         let mut records = Vec::new();
         let mut due = Vec::new();
         let mut receivers = Vec::new();
@@ -180,6 +188,7 @@ impl DiskStore {
             });
             receivers.push(receiver);
         }
+
         let work = self.work.clone();
         let name = self.name.clone();
         let stats = self.stats.clone();
@@ -198,6 +207,7 @@ impl DiskStore {
                     .for_each(|due| drop(due.sender.send(Err(append_failed(&name, &error)))));
             }
         });
+
         let mut results = Vec::with_capacity(receivers.len());
         for receiver in receivers {
             results.push(receiver.await.unwrap_or_else(|_| Err(stopping())));
@@ -213,6 +223,7 @@ impl DiskStore {
         if there.is_none() {
             return Ok(None);
         }
+
         match self.look(&key)? {
             Look::Good(seen) if seen.slot == header.slot && seen.matches_header(&header) => {
                 self.signer.promise(&header, seen.length).map(Some)

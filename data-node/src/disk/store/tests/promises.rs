@@ -22,16 +22,19 @@ async fn a_piece_may_be_promised_any_number_of_times() {
             };
             assert_eq!(receipt.receipt.upload, upload(at_ms));
         }
+
         let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
         let (_open, stop) = mpsc::channel();
         if let [.., sealed, _] = store.journal.segments().as_slice() {
             let _ = compactor.compact(*sealed, 0.0, &stop);
         }
+
         let held = store.reader.held(&key(&content)).unwrap().unwrap();
         assert_eq!(held.held_until_ms, 1099 + round * 100);
         drop(store);
         disk = disk.killed();
     }
+
     let store = simulated(&disk, Arc::default()).unwrap();
     store.follow(
         vec![FeedItem::Deleted(key(&content)), fenced(1999)],
@@ -61,6 +64,7 @@ async fn a_commit_of_a_piece_that_is_absent_is_reported() {
     let gone = bytes(2);
     let ticketed = bytes(3);
     try_put(&store, &there, 1).await.unwrap();
+
     let counted = |content: &[u8], disk| FeedItem::Committed {
         chunk: key(content),
         counted: vec![DiskId(disk)],
@@ -84,6 +88,7 @@ async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
     for content in &all {
         put(&disk, content).await;
     }
+
     disk.follow(
         all.iter()
             .map(|c| committed(c))
@@ -93,6 +98,7 @@ async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
     );
     let claimed = all.iter().find(|c| key(c).chunk.0[0] < 128).unwrap();
     disk.stamp(header(claimed, 30)).await.unwrap().unwrap();
+
     let pg = wmall_proto::PgId(0);
     let released = |disk| FeedItem::Released {
         pool: PoolId(1),
@@ -103,11 +109,13 @@ async fn a_released_group_goes_and_what_uploads_are_promised_stays() {
     disk.follow(vec![released(DiskId(77))], Some((6, 0)));
     wait_idle(&disk);
     assert_eq!(disk.usage().pieces, 40, "that was another disk");
+
     // The commit and the release arrive in one page of the feed, as they would for a disk that was offline.
     let young = vec![200u8; 300];
     try_put(&disk, &young, 2).await.unwrap();
     disk.follow(vec![committed(&young), released(DiskId(4))], Some((7, 0)));
     wait_idle(&disk);
+
     for content in all.iter().chain([&young]) {
         let there = disk.locate(&key(content)).unwrap();
         let goes = key(content).chunk.0[0] < 128 && content != claimed;

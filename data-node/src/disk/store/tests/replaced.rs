@@ -26,6 +26,7 @@ async fn rewritten_piece_survives_corruption_found_in_its_old_record() {
     store.follow(Vec::new(), Some((1, 0)));
     let content = bytes(1);
     try_put(&store, &content, 1).await.unwrap();
+
     let at = corrupt(&disk, &store, &content);
     try_put(&store, &content, 2).await.unwrap();
     store.found_bad(key(&content), at);
@@ -34,12 +35,14 @@ async fn rewritten_piece_survives_corruption_found_in_its_old_record() {
     assert!(now.position != at && now.state == PieceState::Staged);
     assert_eq!(store.look(&key(&content)).unwrap(), Look::Good(now));
     assert!(store.take_corrupt(9).is_empty(), "there is nothing to tell");
+
     // A put between the detection and the index writer's discard survives too.
     let at = corrupt(&disk, &store, &content);
     try_put(&store, &content, 3).await.unwrap();
     store.work.send(IndexOp::Rotten(key(&content), at)).unwrap();
     wait_idle(&store);
     assert_eq!(store.check(&key(&content)).unwrap(), PieceCheck::Good);
+
     // A piece that is still at the bad position is discarded.
     let at = corrupt(&disk, &store, &content);
     store.found_bad(key(&content), at);
@@ -57,11 +60,13 @@ async fn a_committed_piece_that_was_healed_is_not_reported_for_what_it_was() {
     try_put(&store, &content, 1).await.unwrap();
     store.follow(vec![committed(&content)], Some((5, 0)));
     wait_idle(&store);
+
     let at = corrupt(&disk, &store, &content);
     try_put(&store, &content, 2).await.unwrap();
     store.found_bad(key(&content), at);
     wait_idle(&store);
     assert!(store.take_corrupt(9).is_empty());
+
     let at = corrupt(&disk, &store, &content);
     store.found_bad(key(&content), at);
     assert_eq!(store.take_corrupt(9), [key(&content)]);

@@ -27,6 +27,7 @@ fn large(disk: &SimDisk, view: Arc<MemoryStore>) -> Arc<DiskStore> {
         segment_bytes: LONG,
         nonce,
     };
+
     let store = DiskStore::assemble(&config(std::path::Path::new("/nowhere")), parts).unwrap();
     store.set_id(DiskId(1));
     Arc::new(store)
@@ -51,6 +52,7 @@ async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
     for n in 0..60u8 {
         try_put(&store, &piece(n), 1).await.unwrap();
     }
+
     store.follow(
         (0..60u8)
             .map(|n| committed(&piece(n)))
@@ -59,6 +61,7 @@ async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
         Some((5, 0)),
     );
     store.stamp(header(&piece(7), 9)).await.unwrap().unwrap();
+
     let deleted = |n: &u8| n.is_multiple_of(5);
     store.follow(
         (0..60u8)
@@ -68,6 +71,7 @@ async fn written(disk: &SimDisk, view: Arc<MemoryStore>) -> Vec<u8> {
         Some((6, 0)),
     );
     wait_idle(&store);
+
     assert!(store.journal.segments().len() >= 4);
     assert!(compact(&store, 1));
     (0..60u8).filter(|n| !deleted(n)).collect()
@@ -103,6 +107,7 @@ fn assert_intact_or_reported(
             store.found_bad(key, at);
         }
     }
+
     wait_idle(store);
     told.extend(store.take_corrupt(1000));
     for &n in kept {
@@ -124,12 +129,14 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
     let spans = spans(&store, &kept);
     let segments = store.journal.segments();
     drop(store);
+
     for &segment in &segments {
         for sector in (0..LONG as usize / SECTOR).step_by(3) {
             let from = (sector * SECTOR) as u64 / PIECE * PIECE;
             let touches =
                 |s: &&(u8, u64, u64, u64)| s.1 == segment && s.2 < from + PIECE && s.3 > from;
             let hit: BTreeSet<u8> = spans.iter().filter(touches).map(|s| s.0).collect();
+
             // Test with both a rebuilt index and the existing one.
             for view in [Arc::default(), Arc::new(view.as_flushed())] {
                 let context = format!("segment {segment}, sector {sector}");
@@ -137,8 +144,10 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                 disk.lose_sector(&format!("{segment:010}.seg"), sector);
                 let store = large(&disk, view);
                 wait_idle(&store);
+
                 let mut told = BTreeSet::new();
                 assert_intact_or_reported(&store, &kept, &hit, &mut told, &context);
+
                 // The disk still accepts puts, and compaction can delete the damaged segment.
                 try_put(&store, &vec![200; 3000], 20)
                     .await
@@ -155,6 +164,7 @@ async fn an_unreadable_sector_anywhere_costs_a_disk_what_it_hits_and_no_more() {
                     }
                     assert!(!store.journal.segments().contains(&segment), "{context}");
                 }
+
                 assert_intact_or_reported(&store, &kept, &hit, &mut told, &context);
                 assert!(!store.usage().failed, "{context}");
             }
@@ -172,9 +182,11 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
     for content in &long {
         try_put(&store, content, 30).await.unwrap();
     }
+
     // Give the disk a feed position, so that it knows these pieces are not committed.
     store.follow(Vec::new(), Some((1, 0)));
     wait_idle(&store);
+
     let header = store
         .locate(&key(&long[1]))
         .unwrap()
@@ -183,6 +195,7 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
         .offset;
     // Lose a sector in the 4 KiB block that holds the second header and the end of the first piece.
     disk.lose_sector("0000000000.seg", (header / PIECE * PIECE) as usize / SECTOR);
+
     assert!(compact(&store, 0));
     assert_eq!(store.check(&key(&long[0])).unwrap(), PieceCheck::Absent);
     assert_eq!(store.take_corrupt(10), [key(&long[0])]);
@@ -198,6 +211,7 @@ async fn a_piece_whose_header_is_unreadable_survives_compaction() {
             30
         );
     }
+
     drop(store);
     let store = large(&disk.killed(), Arc::default());
     assert_eq!(
@@ -224,6 +238,7 @@ async fn a_promise_whose_record_is_unreadable_survives_compaction() {
             try_put(&store, &filler, 1).await.unwrap();
         }
     };
+
     try_put(&store, &content, 10).await.unwrap();
     fill_until(2).await;
     store.stamp(header(&content, 40)).await.unwrap().unwrap();
@@ -241,10 +256,12 @@ async fn a_promise_whose_record_is_unreadable_survives_compaction() {
         ),
         (1, 0)
     );
+
     fill_until(3).await;
     wait_idle(&store);
     disk.lose_sector("0000000001.seg", (offset / PIECE * PIECE) as usize / SECTOR);
     assert!(compact(&store, 1));
+
     drop(store);
     let store = large(&disk.killed(), Arc::default());
     assert_eq!(
@@ -271,11 +288,13 @@ async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_it
         try_put(&store, &other, 1).await.unwrap();
     }
     wait_idle(&store);
+
     let compactor = store.compactor(Ballast::new("/nowhere".into(), 0, 0));
     let (carried, _) = compactor.live_records(0).unwrap();
     try_put(&store, &content, 20).await.unwrap();
     compactor.carry(&carried).unwrap();
     compactor.finish(0).unwrap();
+
     let mark = |store: &DiskStore| {
         store
             .reader
@@ -285,6 +304,7 @@ async fn a_promise_of_a_piece_that_was_replaced_while_it_was_carried_outlives_it
             .held_until_ms
     };
     assert_eq!(mark(&store), 30);
+
     drop((compactor, store));
     let store = simulated(&disk.killed(), Arc::default()).unwrap();
     assert_eq!(mark(&store), 30, "an index that is built anew knows it too");
@@ -302,6 +322,7 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     try_put(&store, &good, 1).await.unwrap();
     store.follow(Vec::new(), Some((1, 0)));
     wait_idle(&store);
+
     let located = store.locate(&key(&bad)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
     assert!(
@@ -311,6 +332,7 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     assert!(store.discard_if_bad(&key(&bad)).unwrap());
     wait_idle(&store);
     store.take_corrupt(10);
+
     let counted = |content: &[u8]| FeedItem::Committed {
         chunk: key(content),
         counted: vec![DiskId(1)],
@@ -318,6 +340,7 @@ async fn a_piece_that_is_found_bad_before_its_commit_is_reported_with_the_commit
     store.follow(vec![counted(&bad), counted(&good)], Some((5, 0)));
     wait_idle(&store);
     assert_eq!(store.take_corrupt(10), [key(&bad)]);
+
     // A committed piece is reported immediately, and kept until it is replaced.
     let located = store.locate(&key(&good)).unwrap().unwrap();
     disk.flip("0000000000.seg", located.payload_offset() as usize + 10);
