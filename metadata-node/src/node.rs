@@ -45,8 +45,10 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let no_member = || RunError::NotInitialised(folder.display().to_string());
     let born = load_born(&config)?.ok_or_else(no_member)?;
     let _lock = FolderLock::acquire(&folder)?;
+
     // Handle the ballast file first: on a full volume, nothing else can be opened until it is released.
     let ballast = free_space::ballast(&folder, &config.raw.volume);
+
     let lifetimes = Lifetimes {
         node: Duration::from_millis(config.raw.node_certificate_ms),
         user: Duration::from_millis(config.raw.user_certificate_ms),
@@ -58,6 +60,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     let identity = load_identity(&config, &renewal).await?;
     let cluster = identity.cluster();
+
     let endpoint = Endpoint::server(config.raw.listen, &identity)?;
     // Also try the configured addresses: if all members have moved, those in the Raft log are stale.
     let configured: Vec<Target> = others(&config)
@@ -65,24 +68,29 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         .map(|(_, target)| target)
         .collect();
     endpoint.also_at(&configured);
+
     let join_port = config
         .raw
         .join_listen
         .map(|address| JoinServer::bind(address, &identity))
         .transpose()?;
     let join_port = join_port.map(Arc::new);
+
     let Some(storage) = open_storage(&config, &endpoint, cluster, &shutdown).await? else {
         return Ok(());
     };
     let Storage { log, state, .. } = storage.clone();
     check_level(&config, &state)?;
+
     let pristine = log.is_pristine();
     let own = (cluster, endpoint.clone());
     let parts = Parts::start(&config, born, own, storage, (issuer, lifetimes)).await?;
+
     let metrics = Metrics::of_process(ROLE)?;
     let mut tasks = parts.tasks(ballast, challenge_outcomes(&metrics)?);
     tasks.extend(start_tasks(&parts, &endpoint, (renewal, join_port)));
     wmall_runtime::files::show_limit(&metrics, open_files)?;
+
     let service = Arc::new(parts.service(&endpoint, metrics)?);
     service
         .telemetry
@@ -95,11 +103,14 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
             .await
             .map_err(RunError::Dashboard)?;
     }
+
     tracing::info!(
         name: "metadata_node_up",
         name = %config.raw.name, listen = %config.raw.listen, open_files,
         "metadata node started"
     );
+
+    // Report readiness to the supervisor once a leader is known, or the wait times out.
     let raft = parts.raft.clone();
     wmall_tasks::spawn(async move {
         let led = |metrics: &RaftMetrics<u64, Member>| metrics.current_leader.is_some();
@@ -109,6 +120,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
             .await;
         supervisor::ready();
     });
+
     let beginning = async {
         if pristine && !config.raw.join {
             bootstrap::begin(&config, born, &endpoint, &log, &parts.raft).await?;
@@ -122,6 +134,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         () = shutdown.requested() => Ok(()),
         failed = storage_failed(&state, &parts.raft) => Err(failed),
     };
+
     tasks.iter().for_each(JoinHandle::abort);
     endpoint.close().await;
     let _ = tokio::time::timeout(wmall_runtime::shutdown::GRACE, parts.raft.shutdown()).await;
@@ -149,6 +162,7 @@ fn start_tasks(
             }
         },
     )));
+
     if let Some(port) = join_port {
         let enrollment = parts.enrollment.clone();
         tasks.push(wmall_tasks::spawn(
@@ -177,6 +191,7 @@ async fn open_storage(
     )?;
     let snapshots = Arc::new(SnapshotFolder::open(&folder.join("snapshots"), cluster.0)?);
     let mut log = log.purge_behind(snapshots.published());
+
     let state = match view::open(folder, &log, &snapshots) {
         // With no other members configured there is nowhere to fetch from, and the node must be added again.
         Err(ViewError::Gap { purged }) if !others(config).is_empty() => {
@@ -189,6 +204,7 @@ async fn open_storage(
             if shutdown.or(fetching).await.is_none() {
                 return Ok(None);
             }
+
             let state = view::open(folder, &log, &snapshots)?;
             // If the snapshot is ahead of the log, make the log continue after it.
             if let Some(applied) = state
@@ -204,6 +220,7 @@ async fn open_storage(
         }
         opened => opened?,
     };
+
     // The log ends before the last applied entry, so the log alone was lost or restored from an older copy.
     if let Some(applied) = state
         .applied()
@@ -220,6 +237,7 @@ async fn open_storage(
         }
         .into());
     }
+
     Ok(Some(Storage {
         log,
         snapshots,
@@ -236,6 +254,7 @@ async fn load_identity(config: &Config, renewal: &Renewal) -> Result<Identity, R
     if identity.peer().is_due(wmall_runtime::clock::now_ms()) {
         identity = renewal.renew().await.map_err(RunError::Renewal)?;
     }
+
     check_identity(config, &identity)?;
     Ok(identity)
 }

@@ -85,6 +85,7 @@ impl Ops for MetadataOps {
         let leads = leads_majority(&self.status.raft);
         let metrics = self.status.raft.metrics();
         let metrics = metrics.borrow();
+
         match (&metrics.running_state, metrics.current_leader) {
             (Err(fatal), _) => Readiness::NotReady(format!("Raft stopped: {fatal}")),
             (Ok(()), None) => Readiness::NotReady("no Raft leader is known".into()),
@@ -99,6 +100,7 @@ impl Ops for MetadataOps {
         if !leads_majority(&self.status.raft) {
             return None;
         }
+
         let malformed = |error| RpcError::new(ErrorCode::BadRequest, format!("{error}"));
         let names = nodes
             .split(',')
@@ -108,6 +110,7 @@ impl Ops for MetadataOps {
             self.status
                 .stop_view(names, &self.status.links.latest(), Instant::now())
         });
+
         Some(
             view.map_err(|error| error.reason)
                 .and_then(|view| view.harm().map_or(Ok(()), Err)),
@@ -117,6 +120,7 @@ impl Ops for MetadataOps {
     fn refresh(&self) -> Option<&Metrics> {
         let leads = leads_majority(&self.status.raft);
         self.leader.set(i64::from(leads));
+
         let (term, last, applied) = {
             let metrics = self.status.raft.metrics();
             let metrics = metrics.borrow();
@@ -130,6 +134,7 @@ impl Ops for MetadataOps {
         set(&self.term, term);
         set(&self.applied, applied);
         set(&self.lag, last.saturating_sub(applied));
+
         let queues = self
             .endpoint
             .queues()
@@ -138,15 +143,19 @@ impl Ops for MetadataOps {
         let certificate = self.endpoint.peer().remaining(clock::now_ms());
         self.server
             .show(Some(certificate), self.endpoint.buffer_bytes(), queues);
+
         let since = self.backups.since_good();
         self.read_back
             .set(since.map_or(f64::INFINITY, |since| since.as_secs_f64()));
+
         if !leads {
             return None;
         }
+
         // The error can be ignored here: an unreadable state database stops the process.
         let (status, margins) = self.status.with_margins(Instant::now()).ok()?;
         self.cluster.show(&status, &margins);
+
         let of_chain = self
             .dashboard
             .as_ref()

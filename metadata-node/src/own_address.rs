@@ -30,6 +30,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
     };
     // If this member is the leader, the others redirect to its old address, so try the new one as well.
     endpoint.also_at(&[Target::metadata(&own.name, &own.address)]);
+
     let mut is_compared = false;
     loop {
         let agreed = members.agreed();
@@ -38,6 +39,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
             compare(&config, &agreed);
             is_compared = true;
         }
+
         let leads = {
             let metrics = members.raft.metrics();
             let metrics = metrics.borrow();
@@ -53,6 +55,7 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
                     "this member's address has changed; updating the membership"
                 );
             }
+
             let command = MemberCommand::SetAddress(own.clone());
             let told = match leads {
                 true => members.change(command).await,
@@ -69,10 +72,12 @@ pub(crate) async fn announce(config: Config, members: Members, endpoint: Endpoin
                 }
             }
         }
+
         tokio::time::sleep(PAUSE).await;
     }
 }
 
+/// Sends a membership change to the leader, which is one of the members in `agreed`.
 async fn forward_change(
     endpoint: &Endpoint,
     agreed: &[MetadataAddress],
@@ -112,6 +117,7 @@ fn compare(config: &Config, agreed: &[MetadataAddress]) {
             ),
         }
     }
+
     for known in agreed
         .iter()
         .filter(|known| config.raw.members.iter().all(|m| m.name != known.name))

@@ -117,15 +117,18 @@ impl Parts {
             known.1,
             known.2,
         );
+
         if !log.is_pristine() {
             peers.check_self(&other_members(config, &state)).await?;
         }
+
         let machine = Machine::new(state.clone(), snapshots.clone());
         let map_versions = machine.map_versions();
         let raft = start_raft(config, &peers, log, machine, snapshots).await?;
         peers.attach_raft(raft.clone());
         clock.attach_raft(raft.clone());
         volumes.attach_raft(raft.clone());
+
         let liveness = Arc::new(Liveness::new(
             Duration::from_millis(config.raw.suspect_after_ms),
             Duration::from_millis(config.raw.down_after_ms),
@@ -147,6 +150,7 @@ impl Parts {
             liveness.clone(),
             endpoint.clone(),
         ));
+
         let enrollment = Arc::new(Enrollment {
             issuer,
             lifetimes,
@@ -158,6 +162,7 @@ impl Parts {
             peers: peers.clone(),
             endpoint: endpoint.clone(),
         });
+
         let mut parts = Self {
             config: config.clone(),
             cluster,
@@ -182,6 +187,7 @@ impl Parts {
             enrollment,
             dashboard: None,
         };
+
         let mut settings = config
             .raw
             .dashboard
@@ -190,6 +196,7 @@ impl Parts {
         if let Some(tls) = settings.as_mut().and_then(|settings| settings.tls.as_mut()) {
             tls.callers = Some(config.raw.identity_dir.join("ca.pem"));
         }
+
         let dashboard =
             settings.map(|own| Dashboard::new(own, parts.insight(), parts.endpoint.clone()));
         parts.dashboard = dashboard
@@ -267,6 +274,7 @@ impl Parts {
                 self.endpoint.clone(),
             )),
         ];
+
         let folder = raw.data_dir.clone();
         let volumes = self.volumes.clone();
         tasks.push(wmall_tasks::spawn(free_space::watch_data(
@@ -275,6 +283,7 @@ impl Parts {
             ballast,
             volumes.clone(),
         )));
+
         if let Some(backups) = raw.backup.clone() {
             let name = raw.name.to_string();
             let written = (state, snapshots);
@@ -291,6 +300,7 @@ impl Parts {
                 backups, volumes,
             )));
         }
+
         let announcing =
             own_address::announce(self.config.clone(), self.members(), self.endpoint.clone());
         tasks.push(wmall_tasks::spawn(announcing));
@@ -377,6 +387,7 @@ impl Parts {
         let calls = metrics.calls(&Vec::from_iter(
             CallKind::EVERY.iter().map(|kind| kind.as_str()),
         ))?;
+
         let proposer = self.proposer.clone();
         let backups = self.backups.clone();
         let ops = MetadataOps::new(
@@ -387,12 +398,14 @@ impl Parts {
             self.dashboard.clone(),
             &metrics,
         )?;
+
         let config = &self.config;
         let join_address = config.join_address.clone().map(|join| JoinAddress {
             name: config.raw.name.clone(),
             address: config.address.clone(),
             join,
         });
+
         Ok(Service {
             cluster: self.cluster,
             raft: self.raft.clone(),
@@ -425,6 +438,7 @@ impl Parts {
     }
 }
 
+/// Builds the repairer, whose `repair` settings can be changed while the node runs.
 fn repairer(
     config: &Config,
     (raft, state, liveness, clock): (&Raft, &Arc<State>, &Arc<Liveness>, &Arc<ClusterClock>),
@@ -442,6 +456,7 @@ fn repairer(
             link_bytes: repair.link_bytes,
         },
     };
+
     let rules = Arc::new(Mutex::new(rules_of(&config.raw.repair)));
     let changed = rules.clone();
     live::offer(
@@ -453,6 +468,7 @@ fn repairer(
             Ok(())
         },
     );
+
     Repairer::new(
         raft.clone(),
         state.clone(),
@@ -475,6 +491,7 @@ fn other_members(config: &Config, state: &State) -> Vec<(NodeName, Target)> {
     let known = known
         .filter_map(|(_, member)| target(member))
         .map(|target| (target.node.clone(), target));
+
     let all: BTreeMap<NodeName, Target> = others(config).into_iter().chain(known).collect();
     all.into_iter().collect()
 }
@@ -495,7 +512,8 @@ async fn start_raft(
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         snapshot_max_chunk_size: SNAPSHOT_PART,
-        // The transport ends a part that makes no progress.
+        // Effectively no timeout: the transport already cancels a snapshot part that makes no
+        // progress.
         install_snapshot_timeout: 86_400_000,
         max_payload_entries: 64,
         ..openraft::Config::default()
@@ -505,6 +523,7 @@ async fn start_raft(
             .validate()
             .map_err(|e| RunError::Raft(e.to_string()))?,
     );
+
     let network = Network::new(peers.clone(), snapshots);
     let raft = Raft::new(config.id, settings, network, log, machine).await;
     raft.map_err(|e| RunError::Raft(e.to_string()))
@@ -527,6 +546,7 @@ async fn avoid_leading_while_unfit(
     snapshots: Arc<SnapshotFolder>,
 ) {
     const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
     let mut aside = false;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -541,6 +561,7 @@ async fn avoid_leading_while_unfit(
             aside = now;
             peers.suppress_appends(aside);
         }
+
         raft.runtime_config()
             .elect(!aside && !snapshots.transfers.is_receiving());
     }
@@ -559,6 +580,7 @@ async fn watch_leadership(raft: Raft, liveness: Arc<Liveness>) {
     }
 }
 
+/// Returns the window within which disk failures count as simultaneous.
 fn together_ms(config: &Config) -> u64 {
     (config.raw.down_after_ms / TOGETHER).max(TOGETHER_MS)
 }

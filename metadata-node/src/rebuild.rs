@@ -48,7 +48,8 @@ pub async fn rebuild(
     rebuild_onto(None, identity, seeds, map_of, without_silent, out).await
 }
 
-/// Like [`rebuild`], and starts from a `backup`. The list then has only the files that the backup lacks or has removed.
+/// Like [`rebuild`], but starts from a `backup`. The file list then names only the files that are
+/// missing from the backup or marked as removed in it.
 pub async fn rebuild_onto(
     backup: Option<&Path>,
     identity: &Path,
@@ -63,6 +64,7 @@ pub async fn rebuild_onto(
         path: out.display().to_string(),
         source,
     };
+
     let folder = ScratchFolder::beside(out).map_err(failed)?;
     let state = State::open(crate::view::anew(&folder.path().join("view"))?)?;
     let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), cluster.0)
@@ -70,6 +72,7 @@ pub async fn rebuild_onto(
     backup
         .map(|backup| snapshots.restore(backup, &state))
         .transpose()?;
+
     let endpoint = Endpoint::client(&identity)?;
     let seeds: Addresses = seeds
         .iter()
@@ -86,6 +89,7 @@ pub async fn rebuild_onto(
             RebuildError::NoAgreement(told.join(", "))
         }
     })?;
+
     for OtherMap { node, version } in &agreed.others {
         tracing::warn!(
             name: "a_data_node_has_another_map_than_the_rebuild_s",
@@ -93,17 +97,19 @@ pub async fn rebuild_onto(
             "a data node's cluster map differs from the one used for the rebuild"
         );
     }
+
     let Agreed {
         map,
         by: map_of,
         others: other_maps,
     } = agreed;
-    // The data nodes save their maps with a delay.
+    // Data nodes save their maps with a delay, so the backup's map may be the newer one.
     let mut map = std::cmp::max_by_key(Topology::clone(&state.topology()), map, |map| map.version);
     // The backup's buckets and files may be in a pool that has been removed since.
     for (id, table) in &state.topology().pools {
         map.pools.entry(*id).or_insert_with(|| table.clone());
     }
+
     let found = Inventory::create(&folder.path().join("pieces"))?;
     let mut report = Rebuilt {
         map_version: map.version,
@@ -111,6 +117,7 @@ pub async fn rebuild_onto(
         other_maps,
         ..Rebuilt::default()
     };
+
     let mut last = None;
     for node in map.nodes.values() {
         match list(
@@ -136,6 +143,7 @@ pub async fn rebuild_onto(
             }
         }
     }
+
     found.check()?;
     if let Some(last) = last.filter(|_| !without_silent || report.nodes.is_empty()) {
         let nodes: Vec<&str> = report.silent.iter().map(NodeName::as_str).collect();
@@ -144,8 +152,10 @@ pub async fn rebuild_onto(
             last,
         });
     }
+
     read_blocks(&endpoint, &map, &seeds, &found).await?;
     endpoint.close().await;
+
     write(
         &Scratch {
             state,
@@ -185,6 +195,7 @@ fn write(
         source,
     };
     state.adopt_map(map)?;
+
     let mut list = OutFile::create(&out.with_extension("files")).map_err(failed)?;
     let mut writer = Writer {
         state,
@@ -196,11 +207,13 @@ fn write(
         expiring: state.expiring_files()?,
         list: BufWriter::new(list.file().try_clone().map_err(failed)?),
     };
+
     writer.add_manifests(report).map_err(|e| e.at(out))?;
     writer.add_chunks(report).map_err(|e| e.at(out))?;
     writer.flush().map_err(|e| e.at(out))?;
     writer.list.flush().map_err(failed)?;
     found.check()?;
+
     let file = OutFile::create(out).map_err(failed)?;
     let staged = file.staged(folder);
     snapshots.write(state, &staged)?;
@@ -208,6 +221,7 @@ fn write(
     if !troubles.is_empty() {
         return Err(RebuildError::Inconsistent(troubles.join("; ")));
     }
+
     list.publish().map_err(failed)?;
     file.publish_staged(folder).map_err(failed)
 }

@@ -110,9 +110,11 @@ impl Survivor {
                 members,
             });
         };
+
         if self.membership.voter_ids().all(|voter| voter == id) {
             return Err(RecoverError::Alone(name.to_string()));
         }
+
         let mut own = own.clone();
         own.address = self.config.address.clone();
         Ok(own)
@@ -123,6 +125,7 @@ impl Survivor {
     pub async fn recover(mut self) -> Result<Recovered, RecoverError> {
         let own = self.alone()?;
         let address = own.address.clone();
+
         // Resolve symlinks, so that a link stays a link and its target is the directory that is swapped.
         let folder = &self.config.raw.data_dir;
         let folder = fs::canonicalize(folder).map_err(cannot_change(folder))?;
@@ -130,13 +133,16 @@ impl Survivor {
         if building.exists() {
             fs::remove_dir_all(&building).map_err(cannot_change(&building))?;
         }
+
         let begun = self.build_recovered_dir(&building, own).await;
         let snapshot = begun.inspect_err(|_| {
             let _ = fs::remove_dir_all(&building);
         })?;
+
         let permissions = fs::metadata(&folder).map(|m| m.permissions());
         let same = permissions.and_then(|p| fs::set_permissions(&building, p));
         same.map_err(cannot_change(&building))?;
+
         // Close all files before renaming the directory: the state database may create files by path.
         let Self {
             lock: _lock,
@@ -147,6 +153,7 @@ impl Survivor {
             ..
         } = self;
         drop((log, snapshots, state));
+
         let kept = swap(&folder, &building)?;
         Ok(Recovered {
             standing,
@@ -165,24 +172,29 @@ impl Survivor {
         let mut config: Config = self.config.clone();
         config.raw.data_dir = folder.to_path_buf();
         let id = config.id;
+
         // Use a new incarnation, so that the lost members, should they return, do not accept this node as
         // theirs.
         let born = Born::new(id);
         own.incarnation = born.incarnation;
         crate::init::prepare(&config)?;
+
         let (snapshots, state) = self.replay_into(folder).await?;
         state.begin_again(Membership {
             configs: vec![BTreeSet::from([id])],
             nodes: BTreeMap::from([(id, own)]),
         })?;
+
         let (meta, _) = snapshots.save(&state)?;
         let summary = SnapshotFolder::summary(&snapshots.folder().join(&meta.snapshot_id))?;
         state.flush();
         if let Some(error) = state.failed() {
             return Err(error.into());
         }
+
         // Close the state database before the directory is renamed.
         drop(state);
+
         let failed = |e: openraft::StorageError<u64>| RecoverError::Raft(e.to_string());
         let mut log = LogStore::open(
             &folder.join("raft"),
@@ -199,6 +211,7 @@ impl Survivor {
             log.purge(last).await.map_err(failed)?;
         }
         drop(log);
+
         crate::init::finish(&config, born)?;
         Ok(summary)
     }
@@ -209,6 +222,7 @@ fn swap(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> {
     let kept = beside(folder, &format!(".before-recover-{}", now_ms()));
     let named = fs::rename(new, &kept).and_then(|()| sync_parent(folder));
     named.map_err(cannot_change(new))?;
+
     if let Err(source) = exchange(folder, &kept) {
         let back = fs::rename(&kept, new);
         let new = if back.is_ok() { new } else { kept.as_path() };
@@ -219,6 +233,7 @@ fn swap(folder: &Path, new: &Path) -> Result<PathBuf, RecoverError> {
             source,
         });
     }
+
     sync_parent(folder).map_err(cannot_change(folder))?;
     Ok(kept)
 }

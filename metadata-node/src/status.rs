@@ -51,7 +51,7 @@ pub(crate) struct StatusSource {
     pub(crate) mover: Arc<MoverReports>,
 }
 
-/// The error for a stop that broken links make unsafe.
+/// Builds the error for a stop that is unsafe because of broken network links.
 fn cut_off(harm: &str, links: &str) -> RpcError {
     RpcError::new(ErrorCode::Unsafe, format!("{harm}: there is {links}"))
         .hint("repair these links first")
@@ -97,6 +97,7 @@ impl StatusSource {
         let nodes = self.nodes(&topology, &counters, now);
         let chunk_bytes = counters.pools.values().map(|p| p.bytes).sum();
         let redundant_bytes = redundant_bytes(&topology, &counters);
+
         let space = Space::now(&topology, &counters, &self.liveness, now);
         let Clocks {
             now_ms,
@@ -106,6 +107,7 @@ impl StatusSource {
         } = self.clock.clocks();
         let capacity = space.report();
         let forecast = space.forecast(&self.state, &self.mover.savings(), &capacity, now_ms);
+
         let mut jobs = self.state.jobs();
         jobs.extend(
             self.state
@@ -115,6 +117,7 @@ impl StatusSource {
                 .map(|stored| stored.job),
         );
         let in_state = |state: JobState| jobs.iter().filter(|j| j.state == state).count() as u64;
+
         ClusterStatus {
             cluster: self.cluster.to_string(),
             feature_level: counters.feature_level,
@@ -160,6 +163,7 @@ impl StatusSource {
         let (named, others): (Vec<_>, Vec<_>) = gateways
             .iter()
             .partition(|gateway| stopped.contains(&gateway.name));
+
         let is_covered = others
             .iter()
             .any(|other| other.report.is_some() && !other.is_down());
@@ -194,6 +198,7 @@ impl StatusSource {
             .membership_config
             .voter_ids()
             .collect();
+
         let members = self.members(now);
         let is_member = |name: &NodeName| members.iter().any(|member| member.name == name.as_str());
         let (metadata, data): (BTreeSet<_>, BTreeSet<_>) = stopped.into_iter().partition(is_member);
@@ -201,6 +206,7 @@ impl StatusSource {
         if let Some(unknown) = data.iter().find(|name| !topology.nodes.contains_key(*name)) {
             return Err(RpcError::unknown_node(unknown));
         }
+
         let stays = |member: &&MemberStatus| {
             let is_stopped = metadata.iter().any(|name| name.as_str() == member.name);
             // Require a report too: for a member that never responded, `silent_ms` counts only from the
@@ -215,6 +221,7 @@ impl StatusSource {
                 .filter(stays)
                 .map(|member| member.name.clone()),
         );
+
         // A leader needs a link to each member of its majority.
         let left = staying
             .iter()
@@ -228,6 +235,7 @@ impl StatusSource {
                     &links,
                 ));
             }
+
             let reason = format!(
                 "only {left} of {} metadata nodes would remain, which is not a quorum",
                 voters.len()
@@ -237,6 +245,7 @@ impl StatusSource {
                      member ls`",
             ));
         }
+
         if let Some(links) = network.describe_broken()
             && let Some(zone) = self.zone_without_writes(&data, network, now)
         {
@@ -245,10 +254,11 @@ impl StatusSource {
                 &links,
             ));
         }
+
         self.without(&data, now).map_err(RpcError::internal)
     }
 
-    /// Returns a zone that depends on the `stopped` data nodes for its writes, because of its broken links.
+    /// Returns a zone whose broken links make it depend on the `stopped` data nodes for writes.
     fn zone_without_writes(
         &self,
         stopped: &BTreeSet<NodeName>,
@@ -257,10 +267,12 @@ impl StatusSource {
     ) -> Option<String> {
         let topology = self.state.topology();
         let taking = self.taking(&self.nodes(&topology, &self.state.counters().1, now));
+
         let zone_of = |name: &str| Some(&topology.nodes.get(&name.parse::<NodeName>().ok()?)?.zone);
         let broken = network.links.iter().filter(|link| link.path.is_none());
         let zones = broken.filter_map(|link| zone_of(&link.from).zip(zone_of(&link.to)));
         let cuts = BTreeSet::from_iter(zones.flat_map(|(a, b)| [(a, b), (b, a)]));
+
         let refusing = |zone, stopped: &BTreeSet<NodeName>| {
             let is_reached = |node: &NodeInfo| {
                 !cuts.contains(&(zone, &node.zone)) && !stopped.contains(&node.name)
@@ -271,6 +283,7 @@ impl StatusSource {
                 .filter(|disk| topology.node_of(*disk).is_some_and(is_reached));
             refusing_groups(&topology, &disks.collect())
         };
+
         let harmed = cuts
             .iter()
             .find(|(zone, _)| refusing(*zone, stopped) > refusing(*zone, &BTreeSet::new()));
@@ -286,6 +299,7 @@ impl StatusSource {
         let topology = self.state.topology();
         let (_, counters) = self.state.counters();
         let now_ms = self.clock.now_ms();
+
         let is_away = |node: &NodeInfo| {
             stopped.contains(&node.name)
                 || node
@@ -297,13 +311,16 @@ impl StatusSource {
             .values()
             .filter(|d| topology.nodes.get(&d.node).is_some_and(is_away));
         let away: HashSet<DiskId> = away.map(|disk| disk.id).collect();
+
         let nodes = self.nodes(&topology, &counters, now);
         let taking = self.taking(&nodes);
         let still = taking.difference(&away).copied().collect();
         let groups = |taking| refusing_groups(&topology, taking);
+
         let silent = self.liveness.silent(&topology, now);
         let mut without = silent.clone();
         without.extend(&away);
+
         Ok(StopView {
             now: self.state.grades(&silent)?,
             without: self.state.grades(&without)?,
@@ -320,6 +337,7 @@ impl StatusSource {
             let stuck = job.disks.iter().filter_map(|disk| stuck_on.get(disk)).sum();
             job_view(&topology, job, stuck, self.clock.now_ms())
         };
+
         self.state
             .jobs()
             .into_iter()
@@ -369,6 +387,7 @@ impl StatusSource {
                 halt.of
             )
         });
+
         RepairStatus {
             moving: rows
                 .map(|r| r.sources.iter().flatten().count() as u64)
@@ -426,6 +445,7 @@ impl StatusSource {
                 crate::raft::matched_index(&metrics, id)
             }
         };
+
         // A member that is not the leader gets no responses, so it reports no member as unresponsive.
         let led = self.liveness.led_for(now).unwrap_or_default();
         self.peers.answers().retain(|name| {
@@ -434,6 +454,7 @@ impl StatusSource {
                 .nodes()
                 .any(|(_, m)| m.name == name)
         });
+
         let member = |(id, node): (&u64, &crate::types::Member)| {
             let (silent, report) = match node.name == self.name.as_str() {
                 true => (Duration::ZERO, Some(self.peers.report())),
@@ -456,6 +477,7 @@ impl StatusSource {
                 release: report.map(|report| report.release),
             }
         };
+
         metrics.membership_config.nodes().map(member).collect()
     }
 
@@ -478,6 +500,7 @@ impl StatusSource {
         let (state, silent, heard) = self.liveness.of(&node.name, now);
         let returns = self.liveness.returns(&node.name, now);
         let facts = self.liveness.facts(&node.name);
+
         let disks = topology
             .disks
             .values()
@@ -509,6 +532,7 @@ impl StatusSource {
                     scrub_late_ms: heartbeat.map_or(0, |b| b.scrub_late_ms),
                 }
             });
+
         NodeStatus {
             name: node.name.clone(),
             zone: node.zone.clone(),
@@ -537,6 +561,7 @@ fn job_view(topology: &Topology, job: Job, stuck: u64, now_ms: u64) -> JobView {
     let (slots_left, leaving) = parts.fold((0, 0), |sum, (slots, sources)| {
         (sum.0 + slots, sum.1 + sources)
     });
+
     let ended = job.state.has_ended();
     let eta_ms = JobView::eta(&job, slots_left + leaving, now_ms).filter(|_| !ended);
     JobView {
@@ -569,6 +594,7 @@ fn slots_by_disk(topology: &Topology) -> HashMap<DiskId, Slots> {
     by_disk
 }
 
+/// Returns the size of all pools' chunks, including their redundancy.
 fn redundant_bytes(topology: &Topology, counters: &Counters) -> u64 {
     let of_pool = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
         topology

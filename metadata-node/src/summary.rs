@@ -10,6 +10,7 @@ fn fullness(capacity: &CapacityReport) -> String {
         CapacityReport::NO_ROOM_PPM => "there is no usable capacity".to_string(),
         ppm => format!("the completeness ratio is {:.2}", ppm as f64 / 1e6),
     };
+
     match capacity.level {
         CapacityLevel::Safe => String::new(),
         CapacityLevel::Warning => format!(" Filling up: {ratio}; the alarm threshold is 0.70."),
@@ -43,6 +44,7 @@ pub(crate) fn outlook(
         }
         _ => String::new(),
     };
+
     let largest = match &capacity.without_largest_node {
         _ if capacity.lacks_nodes() => {
             " Too few nodes are in service for the pools' redundancy schemes.".into()
@@ -70,6 +72,7 @@ pub(crate) fn outlook(
         }
         None => String::new(),
     };
+
     days + &largest
 }
 
@@ -93,6 +96,7 @@ pub(crate) fn summary(
             silent.join(", ")
         ),
     };
+
     let disks = || {
         let up = nodes
             .iter()
@@ -105,6 +109,7 @@ pub(crate) fn summary(
             .map(|(n, d)| format!("{}/{}", n.name, d.name));
         names.collect::<Vec<_>>().join(", ")
     };
+
     let failed = named(&|d| d.failed);
     if !failed.is_empty() {
         because += &format!(" Failed disks: {failed}.");
@@ -113,6 +118,7 @@ pub(crate) fn summary(
     if !full.is_empty() {
         because += &format!(" Full disks: {full}.");
     }
+
     let worst = chunks.worst();
     let verdict = match worst {
         Grade::Stable => "Safe: every chunk has all its pieces.".to_string(),
@@ -134,5 +140,6 @@ pub(crate) fn summary(
         }
         Grade::Lost => format!("Lost: {} chunks have too few pieces left.", chunks.lost),
     };
+
     verdict + &because + &fullness(capacity)
 }

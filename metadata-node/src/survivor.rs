@@ -147,6 +147,7 @@ impl Survivor {
                 expected: config.id,
             });
         }
+
         let lock = FolderLock::acquire(folder)?;
         let mut log = LogStore::open(
             &folder.join("raft"),
@@ -157,20 +158,24 @@ impl Survivor {
         if log.is_pristine() {
             return Err(SurvivorError::NeverTookPart(folder.display().to_string()));
         }
+
         let snapshots =
             SnapshotFolder::open(&folder.join("snapshots"), cluster).map_err(SnapshotError::Io)?;
         let state = view::open(folder, &log, &snapshots)?;
+
         let applied = state.applied();
         let in_map = applied.log_id.as_ref().map(to_raft);
         let last = log.get_log_state().await?.last_log_id.max(in_map);
         let behind = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index + 1);
         let unapplied = behind(in_map)..behind(last);
+
         let later = last_membership(&mut log, unapplied.clone()).await?;
         let membership = later.unwrap_or_else(|| {
             members_to_raft(applied.membership.clone())
                 .membership()
                 .clone()
         });
+
         let last_term = last.map_or(0, |id| id.leader_id.term);
         let voted = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
         let standing = Standing {
@@ -183,6 +188,7 @@ impl Survivor {
             past_applied: unapplied.end.saturating_sub(unapplied.start),
             members: known(&membership),
         };
+
         let config = config.clone();
         Ok(Self {
             config,
@@ -210,6 +216,7 @@ impl Survivor {
     ) -> Result<(Arc<SnapshotFolder>, Arc<State>), SurvivorError> {
         let snapshots = SnapshotFolder::open(&folder.join("snapshots"), self.cluster);
         let snapshots = Arc::new(snapshots.map_err(SnapshotError::Io)?);
+
         // Use a temporary name, so that a later start never mistakes this file for a snapshot to fall back
         // to.
         let base = snapshots.exporting(wmall_runtime::random::bytes());
@@ -217,6 +224,7 @@ impl Survivor {
         let state = State::open(crate::view::anew(&folder.join("view"))?)?;
         snapshots.restore(&base, &state)?;
         fs::remove_file(&base).map_err(SnapshotError::Io)?;
+
         let state = Arc::new(state);
         let mut machine = Machine::new(state.clone(), snapshots.clone());
         let mut next = self.unapplied.start;
@@ -225,6 +233,7 @@ impl Survivor {
             next += entries.len() as u64;
             machine.apply(entries).await?;
         }
+
         state
             .failed()
             .map_or(Ok((snapshots, state)), |error| Err(error.into()))
@@ -235,10 +244,12 @@ impl Survivor {
     pub async fn save(mut self, out: &Path) -> Result<SnapshotSummary, SurvivorError> {
         let building = ScratchFolder::beside(out).map_err(cannot_write(out))?;
         let file = OutFile::create(out).map_err(cannot_write(out))?;
+
         let (snapshots, state) = self.replay_into(building.path()).await?;
         let staged = file.staged(&building);
         snapshots.write(&state, &staged)?;
         let summary = SnapshotFolder::summary(&staged)?;
+
         file.publish_staged(&building).map_err(cannot_write(out))?;
         Ok(summary)
     }

@@ -36,6 +36,7 @@ pub enum ViewError {
 pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result<State, ViewError> {
     let path = folder.join("view");
     let purged = log.purged().map_or(0, |id| id.index);
+
     if let Some(state) = open_trusted(&path) {
         if state.applied().index() >= purged {
             return Ok(state);
@@ -46,6 +47,7 @@ pub fn open(folder: &Path, log: &LogStore, snapshots: &SnapshotFolder) -> Result
              snapshot"
         );
     }
+
     rebuild(&path, purged, snapshots)
 }
 
@@ -74,6 +76,7 @@ fn rebuild(path: &Path, purged: u64, snapshots: &SnapshotFolder) -> Result<State
         snapshots.restore(&file, &state)?;
         reached = meta.last_log_id.map_or(0, |id| id.index);
     }
+
     if reached < purged {
         return Err(ViewError::Gap { purged });
     }

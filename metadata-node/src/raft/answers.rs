@@ -43,6 +43,7 @@ impl Answers {
         let Some((at, report)) = answers.get(member) else {
             return (led, None);
         };
+
         let silent = now.saturating_duration_since(*at);
         // Ignore a report from before this leadership began, since it may be stale.
         (led.min(silent), (silent <= led).then(|| report.clone()))
@@ -66,6 +67,7 @@ mod tests {
             (s(3), None),
             "it never answered this leader"
         );
+
         let facts = ProcessFacts::default();
         let report = |backup| MemberReport {
             backup,
@@ -78,6 +80,7 @@ mod tests {
             failed: None,
             damaged: None,
         };
+
         answers.hear("m", report(Some(backup.clone())), start);
         assert_eq!(
             answers.of("m", s(900), start + s(7)),
@@ -88,11 +91,13 @@ mod tests {
             (s(2), None),
             "a new leader has not waited longer"
         );
+
         answers.hear("m", report(None), start + s(8));
         assert_eq!(
             answers.of("m", s(900), start + s(8)),
             (s(0), Some(report(None)))
         );
+
         answers.retain(|name| name != "m");
         assert_eq!(answers.of("m", s(4), start), (s(4), None));
     }

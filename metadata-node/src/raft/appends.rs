@@ -1,4 +1,5 @@
-//! Lets an append take longer than the heartbeat interval, after which openraft cancels it and calls again.
+//! Lets an append outlast the heartbeat interval. After that interval, openraft cancels its call
+//! and retries.
 //!
 //! An append runs in its own task, and a later call that starts with the same entries waits for that task. Meanwhile,
 //! separate heartbeats keep the follower from starting an election.
@@ -19,18 +20,21 @@ use crate::types::TypeConfig;
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// How long after an acknowledgement a follower is reported as following.
 const FOLLOWS_FOR: Duration = Duration::from_secs(3);
-/// Minimum interval between equal heartbeats to another site.
+/// Minimum interval between heartbeats with the same commit index to a follower at another site.
 const DISTANT_HEARTBEAT: Duration = Duration::from_millis(700);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
+/// An append that is running in its own task.
 struct InFlight {
+    /// The request's vote and previous log id, by which a retry is recognised.
     start: (Vote<u64>, Option<LogId<u64>>),
+    /// The last entry that the follower holds if the append succeeds.
     last: Option<LogId<u64>>,
     task: AbortOnDropHandle<Appended>,
 }
 
-/// The appends of one leader to one follower.
+/// Sends a leader's appends to one follower.
 pub(super) struct Appends {
     remote: Remote,
     /// One append with entries, and one without.
@@ -65,8 +69,10 @@ impl Appends {
         })
     }
 
-    /// Returns whether the follower has confirmed `previous`, and has responded recently. Reporting that to openraft
-    /// again cannot commit an entry, and reads confirm the leader by themselves (`read_index.rs`).
+    /// Returns whether the follower has confirmed `previous` and has responded recently.
+    ///
+    /// If so, it is safe to repeat that confirmation to openraft: doing so cannot commit an entry,
+    /// and reads confirm leadership separately (`read_index.rs`).
     fn follows_at(&self, previous: Option<LogId<u64>>) -> bool {
         let acknowledged = *self
             .acknowledged
@@ -77,7 +83,10 @@ impl Appends {
             && acknowledged.is_some_and(|at| at.elapsed() < FOLLOWS_FOR)
     }
 
-    /// Sends an append, or continues to wait for it. Cancel-safe.
+    /// Sends an append, or resumes waiting for the same append if it is in flight. Cancel-safe.
+    ///
+    /// If a responsive follower has not confirmed the entries within `patience`, reports its
+    /// previous position.
     pub(super) async fn send(&mut self, request: Request, patience: Duration) -> Appended {
         let heartbeat = Request {
             entries: Vec::new(),
@@ -85,7 +94,9 @@ impl Appends {
         };
         let previous = request.prev_log_id;
         let is_empty = request.entries.is_empty();
-        // The next entries would wait a round trip for the response.
+
+        // Do not wait for a heartbeat to another site: that would delay the next entries by a round
+        // trip.
         if is_empty && self.follows_at(previous) && self.remote.is_distant() {
             // A read's confirmation serves as a heartbeat too.
             let (silence, _) = self.remote.peers.answers().of(
@@ -98,6 +109,7 @@ impl Appends {
             } else {
                 DISTANT_HEARTBEAT
             };
+
             let is_repeated = |(at, commit): (Instant, _)| {
                 commit == request.leader_commit && at.elapsed() < interval
             };
@@ -107,6 +119,7 @@ impl Appends {
             }
             return Ok(Success);
         }
+
         let start = (request.vote, previous);
         let last = request
             .entries
@@ -128,14 +141,16 @@ impl Appends {
                 task: AbortOnDropHandle::new(self.spawn(request)),
             },
         };
+
         let is_following = self.follows_at(previous) && !is_empty;
         let sent = self.in_flight[slot].insert(sent);
         let joined = match tokio::time::timeout(patience, &mut sent.task).await {
             Ok(joined) => joined,
-            // openraft would log its timeout as an error.
+            // Return before openraft's own timeout, which it would log as an error.
             Err(_) if is_following => return Ok(PartialSuccess(previous)),
             Err(_) => (&mut sent.task).await,
         };
+
         let confirmed = sent.last;
         self.in_flight[slot] = None;
         match joined.map_err(|error| lost(RpcError::internal(error)))?? {

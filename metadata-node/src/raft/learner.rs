@@ -8,7 +8,8 @@ use super::leadership::matched_index;
 use super::transfers::reporting_advance;
 use crate::types::Raft;
 
-/// A learner becomes a voter within this many entries of the leader. Commits may wait for it from then on.
+/// Maximum lag, in entries, at which a learner becomes a voter. After that, commits may have to
+/// wait for it.
 const MAX_LAG: u64 = 256;
 /// How long a learner may follow the log without getting closer.
 const MAX_WITHOUT_GAIN: Duration = Duration::from_secs(600);
@@ -19,6 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 struct Closest(Option<(u64, Instant)>);
 
 impl Closest {
+    /// Records `lag` and returns whether it allows promotion. Fails if the lag has stopped
+    /// shrinking.
     fn is_caught_up(&mut self, lag: u64, now: Instant) -> Result<bool, RpcError> {
         self.0.take_if(|(least, _)| lag < *least);
         if now - self.0.get_or_insert((lag, now)).1 > MAX_WITHOUT_GAIN {
@@ -29,17 +32,22 @@ impl Closest {
                 "pause bulk uploads and moves, then run the same command again; the member keeps what it has",
             ));
         }
+
         Ok(lag <= MAX_LAG)
     }
 }
 
-/// Also returns if `id` is not a learner or this member does not lead, which the promotion then reports.
+/// Waits until the learner `id` is within `MAX_LAG` entries of the leader.
+///
+/// Also returns `Ok` if `id` is not a learner or this member is not the leader; the promotion
+/// handles those cases.
 pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcError> {
     let metrics = raft.metrics();
     let waiting = async {
         let mut closest = Closest::default();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
+
             let now = metrics.borrow();
             let is_learner = now
                 .membership_config
@@ -49,6 +57,7 @@ pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcErro
             if !is_learner || now.replication.is_none() {
                 return Ok(());
             }
+
             if let Some((last, matched)) = now.last_log_index.zip(matched_index(&now, id))
                 && closest.is_caught_up(last.saturating_sub(matched), Instant::now())?
             {
@@ -56,6 +65,7 @@ pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcErro
             }
         }
     };
+
     reporting_advance(waiting, || {
         matched_index(&metrics.borrow(), id).unwrap_or(0)
     })
@@ -77,6 +87,7 @@ mod tests {
                     .ok()
             }))
         };
+
         assert_eq!(
             run([4000, 4500, 3000, 9]),
             [false, false, false, true].map(Some)

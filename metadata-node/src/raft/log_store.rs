@@ -38,6 +38,7 @@ use super::wire::{
 };
 use crate::types::TypeConfig;
 
+// Journal record kinds other than log entries, whose kinds are in `wire.rs`.
 const VOTE: u8 = 16;
 const TRUNCATE: u8 = 17;
 const PURGE: u8 = 18;
@@ -79,6 +80,7 @@ struct Located {
     cached: Option<Bytes>,
 }
 
+/// The in-memory index of the log, rebuilt from the journal at each start.
 #[derive(Default)]
 struct Index {
     entries: BTreeMap<u64, Located>,
@@ -112,6 +114,7 @@ impl Index {
             .max(purged)
     }
 
+    /// Updates the index from one journal record. `payload` is needed only for votes.
     fn replay(&mut self, found: &Found<'_>, payload: Option<Vec<u8>>) -> Result<(), String> {
         match found.kind {
             BLANK | NORMAL | MEMBERSHIP => {
@@ -121,6 +124,7 @@ impl Index {
                     .map_err(|_| "entry record without a valid log id")?;
                 let log_id = decode_log_id(head);
                 self.entries.split_off(&log_id.index);
+
                 let place = Some(found.position);
                 let length = found.payload_length;
                 let located = Located {
@@ -143,6 +147,7 @@ impl Index {
                     .try_into()
                     .map_err(|_| "truncate or purge record without a valid log id")?;
                 let log_id = decode_log_id(head);
+
                 if found.kind == TRUNCATE {
                     self.entries.split_off(&log_id.index);
                 } else {
@@ -165,6 +170,7 @@ impl Index {
             if located.place.is_none() {
                 return;
             }
+
             self.evicted_below = at + 1;
             self.cached_bytes -= located.cached.take().map_or(0, |b| b.len());
         }
@@ -225,6 +231,7 @@ impl LogStore {
             replay_from: None,
             name: format!("raft-log-{name}"),
         };
+
         let mut index = Index::default();
         let reader = disk.clone();
         let journal = Journal::open(disk, options, |found| {
@@ -234,6 +241,7 @@ impl LogStore {
                 .transpose();
             index.replay(&found, payload.map_err(|e| e.to_string())?)
         })?;
+
         let journal = Arc::new(journal);
         let index = Arc::new(Mutex::new(index));
         Ok(Self {
@@ -289,6 +297,7 @@ impl LogStore {
         self.lock().purged
     }
 
+    /// Appends a record to the journal and waits until it is durable.
     async fn write(&self, record: Record) -> Result<(), StorageError<u64>> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         self.journal.append(vec![record], move |outcome| {
@@ -314,9 +323,11 @@ impl LogStore {
         let bytes = match (&located.cached, located.place) {
             (Some(bytes), _) => bytes.clone(),
             (None, Some(place)) => {
+                // The payload follows a 24-byte log id, and is followed by a 4-byte checksum.
                 let mut bytes = vec![0u8; located.length as usize + 4];
                 let offset = Journal::payload_offset(place, 24);
                 self.journal.read(place.segment, offset, &mut bytes)?;
+
                 let stored = bytes.split_off(located.length as usize);
                 if wmall_journal::checksum(&bytes).to_le_bytes() != *stored {
                     let what = format!(
@@ -331,6 +342,7 @@ impl LogStore {
                 return Err(io::Error::other("log entry is neither cached nor on disk"));
             }
         };
+
         let payload = decode_payload(located.kind, bytes).map_err(io::Error::other)?;
         Ok(Entry {
             log_id: located.log_id,
@@ -404,6 +416,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let index = self.lock();
         let mut entries = Vec::new();
         let mut bytes = 0;
+
         for located in index.entries.range(start..end).map(|(_, l)| l) {
             bytes += located.length as usize;
             if !entries.is_empty() && bytes > MESSAGE_BYTES {
@@ -411,6 +424,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             }
             entries.push(self.read_entry(located).map_err(|e| read_error(&e))?);
         }
+
         Ok(entries)
     }
 }
@@ -498,6 +512,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                         next: log_id.index,
                     }));
                 }
+
                 let meta = encode_log_id(&log_id).to_vec();
                 let length = payload.len() as u32;
                 index.cached_bytes += payload.len();
@@ -509,6 +524,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     cached: Some(payload.clone()),
                 };
                 index.entries.insert(log_id.index, located);
+
                 indices.push(log_id);
                 records.push(Record {
                     kind,
@@ -518,6 +534,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 });
             }
         }
+
         let shared = self.index.clone();
         let stop = self.stop;
         self.journal.append(records, move |outcome| match outcome {
@@ -531,6 +548,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                         located.place = Some(position);
                     }
                 }
+
                 index.evict();
                 drop(index);
                 callback.log_io_completed(Ok(()));
@@ -566,6 +584,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .and_then(|reached| *reached)
                 .ok_or_else(|| write_error(&Uncovered(log_id.index)))?;
         }
+
         let meta = encode_log_id(&log_id).to_vec();
         self.write(Record {
             kind: PURGE,
@@ -573,6 +592,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ..Record::default()
         })
         .await?;
+
         let (vote, oldest) = {
             let mut index = self.lock();
             index.drop_up_to(log_id.index);
@@ -585,6 +605,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .map(|p| p.segment);
             (index.vote, oldest)
         };
+
         let newest = self.journal.segments().last().copied().unwrap_or(0);
         let keep_from = oldest.unwrap_or(newest);
         if self
@@ -593,6 +614,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .first()
             .is_some_and(|&first| first < keep_from)
         {
+            // The last copy of the vote may be in a segment that is about to be retired.
             if let Some(vote) = vote {
                 self.write(Self::vote_record(&vote)).await?;
             }
@@ -600,6 +622,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .retire_below(keep_from)
                 .map_err(|e| read_error(&e))?;
         }
+
         Ok(())
     }
 }

@@ -85,6 +85,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         let saved = wmall_tasks::blocking(move || snapshots.save(&state)).await;
         let saved = saved.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         let (meta, file) = saved.map_err(|e| failed(ErrorVerb::Write, &e))?;
+
         Ok(Snapshot {
             meta,
             snapshot: Box::new(tokio::fs::File::from_std(file)),
@@ -123,10 +124,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 (to_state(&entry.log_id), content)
             })
             .collect::<Vec<_>>();
+
         // Use a blocking thread, so that a slow disk under the state database stalls only applying.
         let state = self.state.clone();
         let applied = wmall_tasks::blocking(move || apply_in_batches(&state, entries)).await;
         let applied = applied.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
+
         self.announce_map();
         applied.map_err(|e| failed(ErrorVerb::Write, &e))
     }
@@ -162,6 +165,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             .await
             .map_err(|e| failed(ErrorVerb::Write, &e))?;
         let mut received = snapshot.into_std().await;
+
         let state = self.state.clone();
         let snapshots = self.snapshots.clone();
         let folder = snapshots.clone();
@@ -170,10 +174,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
             snapshots.restore(&path, &state)
         });
         let installed = ticking(installed, || folder.transfers.record_receiving()).await;
+
         // Fail the log purge that is waiting for this snapshot.
         if !matches!(installed, Ok(Ok(_))) {
             folder.fail();
         }
+
         self.announce_map();
         let installed = installed.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
         installed

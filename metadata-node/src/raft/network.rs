@@ -65,7 +65,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 impl Peer {
-    /// Keeps the log after `index` for this member while `work` runs.
+    /// Runs `work`, and meanwhile holds back purges of the entries after `index`, which this peer
+    /// will need.
     fn holding_log<F: Future>(&self, index: u64, work: F) -> impl Future<Output = F::Output> {
         let transfers = &self.snapshots.transfers;
         let member = self.remote.id;
@@ -95,7 +96,9 @@ impl RaftNetwork<TypeConfig> for Peer {
         if request.offset == 0 {
             self.is_sending_damaged = snapshots.size(index).is_none();
         }
-        // A damaged snapshot would stop its receiver. Verifying it last costs nothing while that member is down.
+
+        // A damaged snapshot would stop its receiver. Verify it only before the last part, so that
+        // retries to a member that is down cost no verification.
         if request.done {
             let verifying = wmall_tasks::blocking(move || snapshots.discard_if_damaged(index));
             let verifying = self
@@ -105,12 +108,14 @@ impl RaftNetwork<TypeConfig> for Peer {
                 .track(self.snapshots.reporting(verifying));
             self.is_sending_damaged |= self.holding_log(index, verifying).await.unwrap_or(true);
         }
+
         if self.is_sending_damaged {
             return Err(lost(RpcError::new(
                 ErrorCode::Unreachable,
                 "the snapshot is damaged",
             )));
         }
+
         let InstallSnapshotRequest {
             vote,
             meta,
@@ -127,6 +132,7 @@ impl RaftNetwork<TypeConfig> for Peer {
             self.remote
                 .call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT),
         );
+
         // The transport reports progress only within slow calls, so a part that arrives quickly is reported here.
         self.remote
             .peers
@@ -150,11 +156,13 @@ impl RaftNetwork<TypeConfig> for Peer {
 /// openraft sees the message.
 pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Response, RpcError> {
     peers.check_call_incarnations(&call)?;
+
     let response = match &call.message {
         RaftRequest::Append(bytes) => {
             let envelope: Envelope<Vec<WireEntry>> = decode(bytes)?;
             let (vote, prev_log_id, leader_commit) = from_json(&envelope.head)?;
             peers.hear(&call, vote)?;
+
             let entries = envelope
                 .tail
                 .into_iter()
@@ -189,16 +197,19 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
             return Err(malformed("a forwarded call cannot be forwarded again"));
         }
     };
+
     Ok(peers.answer(response))
 }
 
-/// Appends no faster than this member applies, because openraft queues committed entries in memory until then.
+/// Appends entries no faster than this member applies them, because openraft keeps committed
+/// entries in memory until they are applied.
 async fn append_paced(
     raft: &Raft,
     mut request: AppendEntriesRequest<TypeConfig>,
 ) -> Result<AppendEntriesResponse<u64>, RaftError<u64>> {
     const MAX_UNAPPLIED: u64 = 512;
     const MAX_DELAY: Duration = Duration::from_millis(500);
+
     let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
     let previous = request.prev_log_id;
     let queued = index(previous.min(request.leader_commit));
@@ -206,12 +217,14 @@ async fn append_paced(
     let applied = metrics.wait_for(|now| {
         queued.min(now.last_log_index.unwrap_or(0)) <= index(now.last_applied) + MAX_UNAPPLIED
     });
+
     let has_room =
         request.entries.is_empty() || tokio::time::timeout(MAX_DELAY, applied).await.is_ok();
     if !has_room {
         // The request still serves as a heartbeat, and the leader sends the entries again.
         request.entries.clear();
     }
+
     Ok(match raft.append_entries(request).await? {
         AppendEntriesResponse::Success if !has_room => {
             AppendEntriesResponse::PartialSuccess(previous)

@@ -109,7 +109,8 @@ pub struct Peers {
 /// How long a starting member waits for the others to report what they know about it. Running members respond
 /// immediately, and there is no point in waiting for stopped ones.
 const HELLO: Duration = Duration::from_millis(500);
-/// The same for members on other machines. It allows for a lost packet in the handshake with a distant site.
+/// The `Hello` timeout if any member is on another machine. It allows for a lost packet in the
+/// handshake with a distant site.
 const REMOTE_HELLO: Duration = Duration::from_secs(2);
 
 impl Peers {
@@ -181,12 +182,14 @@ impl Peers {
         }
     }
 
+    /// Tells the node to shut down, and returns the error with which to reject the current call.
     fn stop(&self, why: NotAMember) -> RpcError {
         tracing::error!(
             name: "this_metadata_node_is_no_member",
             %why,
             "this metadata node is not a valid member of the cluster; stopping"
         );
+
         let error = RpcError::new(ErrorCode::Denied, why.to_string());
         self.stopped.send_replace(Some(why));
         error
@@ -196,6 +199,7 @@ impl Peers {
         let Some(raft) = self.raft.get() else {
             return BTreeMap::new();
         };
+
         let metrics = raft.metrics();
         let metrics = metrics.borrow();
         metrics
@@ -226,6 +230,7 @@ impl Peers {
         let Some(raft) = self.raft.get() else {
             return Vec::new();
         };
+
         let metrics = raft.metrics();
         let metrics = metrics.borrow();
         let matched = metrics.replication.iter().flatten();
@@ -248,6 +253,7 @@ impl Peers {
             );
             return Err(RpcError::new(ErrorCode::Denied, reason));
         }
+
         self.clock.hear(&of.name, answer.now_ms);
         self.answers.hear(&of.name, answer.report, Instant::now());
         self.volumes.hear(&of.name, answer.volumes);
@@ -269,6 +275,7 @@ impl Peers {
         if call.to.is_some_and(|to| to != self.born.incarnation) {
             return Err(stranger("the recipient's incarnation"));
         }
+
         let members = self.members();
         if call.message != RaftRequest::Hello
             && members
@@ -280,18 +287,20 @@ impl Peers {
         Ok(())
     }
 
-    /// Records the acknowledgements that the leader reports with an append, and stops this member if its log
-    /// ends before its own. `vote` is the leader's vote.
+    /// Records the acknowledgements that the leader reports with an append. Stops this member if
+    /// its log ends before an entry that it has acknowledged. `vote` is the leader's vote.
     pub(super) fn hear(&self, call: &RaftCall, vote: Vote<u64>) -> Result<(), RpcError> {
         // Ignore a deposed leader: it may report entries that the current leader has since truncated.
         if self.log.vote().is_some_and(|own| vote < own) {
             return Ok(());
         }
+
         let own = call
             .acknowledged
             .iter()
             .find(|(id, _)| *id == self.born.id)
             .map(|(_, index)| *index);
+
         let leader = (vote.leader_id.term, vote.leader_id.node_id);
         let heard = call
             .acknowledged
@@ -305,6 +314,7 @@ impl Peers {
         known.extend(heard);
         known.retain(|id, _| members.contains_key(id));
         drop(known);
+
         match own {
             Some(acknowledged) if acknowledged > self.log.last() => {
                 let name = self.members().get(&call.from).map(|m| m.name.clone());
@@ -328,6 +338,7 @@ impl Peers {
             changed_settings: live::changed(),
             ..facts
         };
+
         MemberReport {
             backup,
             release: Release::own(),
@@ -358,6 +369,7 @@ impl Peers {
         if self.log.is_pristine() || members.is_empty() {
             return None;
         }
+
         let leader = self.vote();
         let replicated = self.replicated().into_iter().find(|(id, _)| *id == asking);
         let replicated = replicated.map(|(_, index)| Acknowledged { leader, index });
@@ -367,6 +379,7 @@ impl Peers {
             .unwrap_or_else(PoisonError::into_inner)
             .get(&asking)
             .copied();
+
         let members = members
             .into_iter()
             .map(|(id, member)| (id, member.incarnation))
@@ -391,6 +404,7 @@ impl Peers {
             .iter()
             .all(|(_, target)| target.address.is_loopback());
         let timeout = if is_local { HELLO } else { REMOTE_HELLO };
+
         for (name, known) in hello_all(&self.endpoint, self.born, others, timeout).await {
             let Some(known) = known.1 else { continue };
             check_own_state(self.born, (last, voted), &known, name.as_str())?;
@@ -408,10 +422,12 @@ impl Peers {
     ) -> Result<Incarnation, RpcError> {
         let ((incarnation, known), release) =
             hello(&self.endpoint, self.born, target, deadline).await?;
+
         // A new cluster briefly has no feature level.
         if level > 0 {
             release.check(&target.node, level)?;
         }
+
         match known {
             None => Ok(incarnation),
             Some(known) => {
@@ -492,6 +508,7 @@ async fn hello(
         acknowledged: Vec::new(),
         message,
     };
+
     match endpoint
         .call(target, &MetadataRequest::Raft(call).into(), deadline)
         .await?
@@ -520,6 +537,7 @@ pub(crate) async fn hello_all(
         let endpoint = endpoint.clone();
         asked.spawn(async move { (name, hello(&endpoint, own, &target, deadline).await) });
     }
+
     let mut answers = Vec::new();
     while let Some(answered) = asked.join_next().await {
         if let Ok((name, Ok((hello, _)))) = answered {
@@ -551,12 +569,14 @@ mod tests {
             |voted, known: &KnownCluster| check_own_state(born, (10, voted), known, "metadata-1");
         let judge = |known: &KnownCluster| judge_as((5, 1), known);
         let by = || "metadata-1".to_string();
+
         assert_eq!(judge(&known(2, None)), Ok(()));
         assert_eq!(judge(&known(2, Some(10))), Ok(()));
         assert_eq!(
             judge(&known(9, Some(10))),
             Err(NotAMember::Replaced { id: 2, by: by() })
         );
+
         let rolled_back = NotAMember::RolledBack {
             last: 10,
             acknowledged: 11,
@@ -573,11 +593,13 @@ mod tests {
             Ok(()),
             "a later leader has had it taken back"
         );
+
         let leftover = KnownCluster {
             led: false,
             ..known(9, Some(99))
         };
         assert_eq!(judge(&leftover), Ok(()), "of a former life of the cluster");
+
         // The member was removed or has not been added yet.
         let without = KnownCluster {
             members: vec![],

@@ -47,6 +47,7 @@ impl Remote {
             );
             return Err(lost(aside));
         }
+
         let AppendEntriesRequest {
             vote,
             prev_log_id,
@@ -71,11 +72,13 @@ impl Remote {
         let no_name = || RpcError::internal("the member's name is invalid");
         let target = target(&self.member).ok_or_else(no_name).map_err(lost)?;
         let call = MetadataRequest::Raft(self.peers.address(&self.member, request)).into();
+
         let answer = self
             .peers
             .replication
             .track(self.peers.endpoint().call(&target, &call, timeout))
             .await;
+
         let message = match answer.map_err(lost)? {
             Response::Raft(answer) => self
                 .peers
@@ -89,11 +92,13 @@ impl Remote {
             | RaftResponse::Snapshot(bytes) => bytes,
             RaftResponse::Hello(_) => return Err(lost(malformed("unexpected `Hello` response"))),
         };
+
         let outcome: Result<T, RaftError<u64, E>> = from_json(&bytes).map_err(lost)?;
         outcome.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
     }
 }
 
+/// Converts the error of a failed call to openraft's type.
 pub(super) fn lost<E: std::error::Error>(error: RpcError) -> CallError<E> {
     match error.code {
         // openraft backs off from a peer that is reported as unreachable.

@@ -1,11 +1,13 @@
 //! Decides when a snapshot is due and how much of the log can be purged.
 //!
-//! The log between two snapshots grows with the state, so that the work of all snapshots is linear in the writes.
+//! The interval between snapshots grows with the state, so that the total cost of snapshots stays
+//! proportional to the amount written.
 
-/// The least bytes of log between two snapshots.
+/// Lower bound on the log size, in bytes, that makes a snapshot due.
 const MIN_LOG_BYTES: u64 = 256 << 20;
-/// Bytes of a snapshot that one byte, and one entry, of the log pay for.
+/// The interval grows by one log byte for this many bytes of the last snapshot.
 const PER_LOG_BYTE: u64 = 3;
+/// The interval grows by one entry for this many bytes of the last snapshot.
 const PER_ENTRY: u64 = 8 << 10;
 /// Bounds the log's index, which takes about 200 bytes of memory per entry.
 const MAX_ENTRIES: u64 = 1_000_000;
@@ -14,9 +16,10 @@ pub(super) const TAIL: Amount = Amount {
     entries: 2_000,
     bytes: 64 << 20,
 };
-/// The log of this many earlier snapshots is kept for a member that is catching up.
+/// Maximum amount of log kept for a member that is catching up, in snapshot intervals.
 const HELD_INTERVALS: u64 = 3;
 
+/// The size of a range of the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Amount {
     pub(super) entries: u64,
@@ -24,7 +27,7 @@ pub(super) struct Amount {
 }
 
 impl Amount {
-    /// Returns how much log makes the next snapshot due, after one of `snapshot_bytes`.
+    /// Returns how much new log makes the next snapshot due, given the size of the last snapshot.
     pub(super) fn interval(min_entries: u64, snapshot_bytes: u64) -> Self {
         Self {
             entries: min_entries.max(MAX_ENTRIES.min(snapshot_bytes / PER_ENTRY)),
@@ -43,6 +46,7 @@ impl Amount {
     }
 }
 
+/// The log indices that determine snapshots and purges.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Positions {
     /// The last entry in the newest snapshot.
@@ -60,7 +64,8 @@ pub(super) struct Wanted {
     pub(super) purge: Option<u64>,
 }
 
-/// `entries` yields each entry's index and size, in log order.
+/// Decides whether to take a snapshot and how far to purge. `entries` yields each entry's index and
+/// size, in log order.
 pub(super) fn wanted(
     entries: impl DoubleEndedIterator<Item = (u64, u64)>,
     at: Positions,
@@ -69,11 +74,13 @@ pub(super) fn wanted(
     let mut uncovered = Amount::default();
     let mut kept = Amount::default();
     let mut purge = None;
+
     for (index, length) in entries.rev().filter(|(index, _)| *index <= at.applied) {
         if index > at.covered {
             uncovered.add(length);
             continue;
         }
+
         kept.add(length);
         let is_held =
             at.held.is_some_and(|held| index >= held) && !kept.exceeds(interval, HELD_INTERVALS);
@@ -82,6 +89,7 @@ pub(super) fn wanted(
             break;
         }
     }
+
     Wanted {
         snapshot: uncovered.exceeds(interval, 1),
         purge,
@@ -130,6 +138,7 @@ mod tests {
             files += Amount::interval(1, files * 400).bytes / 250;
             written += files;
         }
+
         assert!(written < 4 * files);
     }
 }

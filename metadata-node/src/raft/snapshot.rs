@@ -32,7 +32,7 @@ const VERSION_OF_FORMAT_1: u32 = 3;
 const END: u32 = u32::MAX;
 /// Maximum accepted length of a key or value, in bytes.
 const MAX_FIELD: u32 = 64 << 20;
-/// The end of a file within which its Raft metadata is searched, in bytes.
+/// Number of bytes at the end of a file that are searched for the Raft metadata.
 const TRAILER: u64 = 64 << 10;
 /// Size of the read and write buffers. BLAKE3 is fast only on long inputs.
 const BUFFER: usize = 256 << 10;
@@ -100,6 +100,7 @@ impl SnapshotFolder {
                 fs::remove_file(path)?;
             }
         }
+
         let opened = Self {
             folder: folder.to_path_buf(),
             cluster,
@@ -108,6 +109,7 @@ impl SnapshotFolder {
             building: Mutex::default(),
             processed: AtomicU64::new(0),
         };
+
         let reached = opened
             .list()?
             .iter()
@@ -137,7 +139,7 @@ impl SnapshotFolder {
         self.processed.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Copies a file, with progress.
+    /// Passes all bytes of `from` to `to`, and records the progress.
     fn copy(&self, from: impl Read, mut to: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let mut from = BufReader::with_capacity(BUFFER, from);
         while let bytes @ [_, ..] = from.fill_buf()? {
@@ -160,6 +162,7 @@ impl SnapshotFolder {
         let Err(error @ SnapshotError::Damaged { .. }) = self.check(&path) else {
             return false;
         };
+
         let is_set_aside = fs::rename(path, self.folder.join(DAMAGED)).is_ok();
         tracing::error!(name: "snapshot_damaged", %error, is_set_aside, "replacing a damaged snapshot");
         true
@@ -168,7 +171,8 @@ impl SnapshotFolder {
     /// Opens the newest snapshot without verifying its contents. Takes a new one if it is missing or unreadable.
     pub(super) fn current(&self, state: &State) -> Result<Option<(Meta, File)>, SnapshotError> {
         let index = self.published.borrow().unwrap_or(0);
-        // Taking a snapshot here stops the applying of entries, so a damaged one stands in until its replacement is ready.
+        // Taking a snapshot here would block applying entries, so fall back to the damaged file
+        // until its replacement is ready.
         let opened = [&file_name(index), DAMAGED].into_iter().find_map(|name| {
             let file = File::open(self.folder.join(name)).ok()?;
             Some((
@@ -177,6 +181,7 @@ impl SnapshotFolder {
                 file,
             ))
         });
+
         if opened.is_some() || index == 0 {
             Ok(opened)
         } else {
@@ -184,16 +189,20 @@ impl SnapshotFolder {
         }
     }
 
-    /// Reads a snapshot's Raft metadata from its end, if it has the header of this cluster.
+    /// Reads the Raft metadata from the end of a snapshot file. Returns `None` if the header is not
+    /// this cluster's, or the metadata is unreadable.
     fn read_meta(&self, file: &File) -> Option<Meta> {
         let mut head = [0; 28];
         file.read_exact_at(&mut head, 0)
             .ok()
             .filter(|()| head[..] == self.header())?;
+
         let end = file.metadata().ok()?.len().checked_sub(32)?;
         let mut trailer = vec![0; end.min(TRAILER) as usize];
         file.read_exact_at(&mut trailer, end.saturating_sub(TRAILER))
             .ok()?;
+
+        // The metadata is preceded by the end marker and its own length.
         let marker = |at: usize| {
             [
                 END.to_le_bytes(),
@@ -217,6 +226,7 @@ impl SnapshotFolder {
             file.take(file.metadata()?.len().saturating_sub(32)),
             |bytes| hasher.write_all(bytes),
         )?;
+
         let mut stored = [0; 32];
         file.read_exact(&mut stored)
             .map(|()| hasher.finalize() == stored)
@@ -239,7 +249,9 @@ impl SnapshotFolder {
         let _alone = self.building.lock().unwrap_or_else(PoisonError::into_inner);
         let temporary = self.folder.join("building.new");
         let meta = self.write(state, &temporary)?;
-        // The log is purged next, and a database that is behind its start would have to be rebuilt.
+
+        // The log is purged next. A state database that is behind the start of the log would have
+        // to be rebuilt after a crash.
         state.flush();
         let path = self.publish(&temporary, &meta.snapshot_id)?;
         Ok((meta, File::open(path)?))
@@ -257,6 +269,7 @@ impl SnapshotFolder {
             },
         );
         out.write_all(&self.header())?;
+
         let applied = state
             .dump(|key, value| {
                 out.write_all(&(key.len() as u32).to_le_bytes())?;
@@ -270,6 +283,7 @@ impl SnapshotFolder {
                 wmall_state::DumpError::Io(error) => SnapshotError::Io(error),
             })?;
         out.write_all(&END.to_le_bytes())?;
+
         let name = file_name(applied.index());
         let meta = Meta {
             last_log_id: applied.log_id.as_ref().map(to_raft),
@@ -279,6 +293,7 @@ impl SnapshotFolder {
         let head = super::wire::to_json(&meta);
         out.write_all(&(head.len() as u32).to_le_bytes())?;
         out.write_all(&head)?;
+
         let Hashing {
             inner: mut out,
             hasher,
@@ -300,25 +315,30 @@ impl SnapshotFolder {
         received.seek(io::SeekFrom::Start(0))?;
         self.copy(received, |bytes| copy.write_all(bytes))?;
         copy.file.sync_all()?;
-        // A file that is left is removed at the next start.
+
+        // If this fails, the next start removes the file.
         let _ = fs::remove_file(self.receiving());
         let meta = self.check(&temporary)?;
         Ok(self.publish(&temporary, &meta.snapshot_id)?)
     }
 
+    /// Durably renames a synced snapshot to `name`, announces its index, and deletes old snapshots.
     fn publish(&self, temporary: &Path, name: &str) -> io::Result<PathBuf> {
         let path = self.folder.join(name);
         fs::rename(temporary, &path)?;
         File::open(&self.folder)?.sync_all()?;
+
         let index = index_of(&path).unwrap_or(0);
         self.published
             .send_modify(|reached| *reached = reached.map(|reached| reached.max(index)));
+
         for old in self.list()?.iter().rev().skip(KEEP) {
             fs::remove_file(old)?;
         }
         Ok(path)
     }
 
+    /// Returns the paths of the snapshots, oldest first.
     fn list(&self) -> io::Result<Vec<PathBuf>> {
         let mut paths = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
@@ -327,6 +347,7 @@ impl SnapshotFolder {
                 paths.push(path);
             }
         }
+
         paths.sort();
         Ok(paths)
     }
@@ -350,6 +371,7 @@ impl SnapshotFolder {
     /// Verifies a snapshot and replaces the state with its contents.
     pub fn restore(&self, path: &Path, state: &State) -> Result<Meta, SnapshotError> {
         let meta = self.check(path)?;
+
         let mut reader = BufReader::new(File::open(path)?);
         skip_head(&mut reader)?;
         let pairs = std::iter::from_fn(|| match read_pair(&mut reader) {
@@ -358,6 +380,7 @@ impl SnapshotFolder {
                 .map(Ok),
             Err(error) => Some(Err(StoreError(error.to_string()))),
         });
+
         state.load(pairs)?;
         Ok(meta)
     }
@@ -370,7 +393,8 @@ impl SnapshotFolder {
         {
             return Ok(meta);
         }
-        // Parsing the pairs is slower, but finds the cause.
+
+        // The fast check failed. Parsing every pair is slower, but identifies the cause.
         let (cluster, meta) = read_through(path, |_, _| Ok(()))?;
         if cluster != self.cluster {
             return Err(SnapshotError::WrongCluster {
@@ -417,6 +441,7 @@ fn read_through(
         inner: file,
         hasher: blake3::Hasher::new(),
     };
+
     let head = skip_head(&mut reader).map_err(|_| damaged("the file is truncated"))?;
     if head[..8] == *MAGIC && head[8..12] == VERSION_OF_FORMAT_1.to_le_bytes() {
         return Err(SnapshotError::Format1 { path: shown() });
@@ -426,11 +451,13 @@ fn read_through(
     }
     let mut cluster = [0u8; 16];
     cluster.copy_from_slice(&head[12..]);
+
     while let Some((key, value)) =
         read_pair(&mut reader).map_err(|_| damaged("a key-value pair is malformed"))?
     {
         each(&key, &value)?;
     }
+
     let length = read_u32(&mut reader).map_err(|_| damaged("the file is truncated"))?;
     let head = read_field(&mut reader, length).map_err(|_| damaged("the file is truncated"))?;
     let expected = reader.hasher.finalize();
@@ -442,6 +469,7 @@ fn read_through(
     if stored != *expected.as_bytes() {
         return Err(damaged("its hash does not match"));
     }
+
     let meta =
         serde_json::from_slice(&head).map_err(|_| damaged("its Raft metadata is malformed"))?;
     Ok((cluster, meta))
@@ -472,6 +500,7 @@ fn read_field(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
     if length > MAX_FIELD {
         return Err(io::ErrorKind::InvalidData.into());
     }
+
     let mut bytes = Vec::with_capacity(BUFFER.min(length as usize));
     reader.take(u64::from(length)).read_to_end(&mut bytes)?;
     if bytes.len() as u32 == length {
@@ -486,6 +515,7 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
     if key_length == END {
         return Ok(None);
     }
+
     let value_length = read_u32(reader)?;
     let key = read_field(reader, key_length)?;
     Ok(Some((key, read_field(reader, value_length)?)))

@@ -11,11 +11,13 @@ use crate::types::Raft;
 
 /// Interval between checks of the log's size.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A start does not read the newest snapshot. It is verified this much later, and then daily.
+/// Delay before the newest snapshot is first verified, since start-up does not verify it. The check
+/// then repeats daily.
 const FIRST_VERIFICATION: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// Runs until aborted. `min_entries` is the least number of entries between two snapshots.
+/// Triggers snapshots and purges until aborted. `min_entries` is the lower bound on the number of
+/// entries that makes a snapshot due.
 pub(crate) async fn trigger_snapshots(
     raft: Raft,
     log: LogStore,
@@ -29,6 +31,7 @@ pub(crate) async fn trigger_snapshots(
         if snapshots.transfers.is_receiving() {
             continue;
         }
+
         let at = positions(&raft, &snapshots);
         if Instant::now() >= verify_at {
             verify_at += DAY;
@@ -38,11 +41,13 @@ pub(crate) async fn trigger_snapshots(
                 snapshots.discard_if_damaged(at.covered)
             }));
         }
+
         let size = snapshots.size(at.covered);
         let is_lost = size.is_none() && at.covered > 0
             || log.purged().is_some_and(|purged| purged.index > at.covered);
         let Wanted { snapshot, purge } =
             log.wanted(at, Amount::interval(min_entries, size.unwrap_or(0)));
+
         // Each trigger is a no-op while the previous one is in progress. An error means that Raft has
         // stopped, which is reported elsewhere.
         if (snapshot || is_lost) && raft.trigger().snapshot().await.is_err() {
@@ -65,6 +70,7 @@ fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> Positions {
     let held = snapshots
         .transfers
         .held(applied.saturating_sub(TAIL.entries / 10), matched);
+
     Positions {
         covered: index(metrics.snapshot),
         applied,

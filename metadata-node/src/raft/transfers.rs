@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A member that has made no progress for this long no longer holds the log.
+/// The log is no longer kept for a member that has made no progress for this long.
 const IDLE: Duration = Duration::from_secs(60);
-/// Time after a part of a snapshot within which the leader's next message is expected.
+/// How long an installation counts as active after it was last recorded. The leader's next message
+/// is expected within this time.
 const RECEIVING: Duration = Duration::from_secs(3);
 
 #[derive(Default)]

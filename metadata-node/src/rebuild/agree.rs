@@ -42,6 +42,7 @@ pub(super) fn agree(
             .or_default()
             .push(node.clone());
     }
+
     let enough = AGREEING.min(told.len());
     let mut newest_first = alike.iter().rev();
     let by = match choice {
@@ -49,6 +50,7 @@ pub(super) fn agree(
         None => newest_first.find(|(_, nodes)| nodes.len() >= enough),
     };
     let by = by.map_or_else(Vec::new, |(_, nodes)| nodes.clone());
+
     let others = told.iter().filter(|(node, _)| !by.contains(node));
     let others = others
         .map(|(node, map)| OtherMap {
@@ -56,6 +58,7 @@ pub(super) fn agree(
             version: map.version,
         })
         .collect();
+
     match by.first().and_then(|node| told.remove(node)) {
         Some(map) => Ok(Agreed { map, by, others }),
         None => Err(others),
@@ -115,6 +118,7 @@ mod tests {
             Some((9, nodes(&[2, 3]), nodes(&[1, 4]))),
             "a newer one of one node"
         );
+
         let liar = [(1, 9, 0), (2, 9, 1), (3, 9, 0)];
         assert_eq!(
             outcome(&liar, None),
@@ -126,6 +130,7 @@ mod tests {
             Some((7, nodes(&[1]), vec![])),
             "nobody else has told"
         );
+
         let older = [(1, 7, 0), (2, 7, 0), (3, 6, 0), (4, 6, 0), (5, 6, 0)];
         assert_eq!(
             outcome(&older, None).map(|o| o.0),
@@ -143,6 +148,7 @@ mod tests {
             3,
             "all are named"
         );
+
         assert_eq!(outcome(&all, Some(2)).map(|o| o.0), Some(8));
         assert_eq!(
             outcome(&all, Some(9)),

@@ -42,6 +42,7 @@ pub(super) async fn all_maps(
     let mut asked = BTreeSet::new();
     let mut told = BTreeMap::new();
     let mut last = RpcError::new(ErrorCode::NotFound, "no data node returned a map");
+
     while let Some((node, address)) = waiting.pop_first() {
         asked.insert(node.clone());
         let target = Target {
@@ -66,6 +67,7 @@ pub(super) async fn all_maps(
                         continue;
                     }
                 };
+
                 let more = map.nodes.values().filter(|n| !asked.contains(&n.name));
                 for node in more.map(|n| n.name.clone()).collect::<Vec<_>>() {
                     // Keep the first address seen for a node, so that a later map cannot redirect the
@@ -79,6 +81,7 @@ pub(super) async fn all_maps(
             Err(error) => last = error,
         }
     }
+
     if told.is_empty() {
         Err(RebuildError::NoMap(last))
     } else {
@@ -97,6 +100,7 @@ pub(super) async fn list(
     let mut count = 0;
     let mut disk = 0;
     let mut after = None;
+
     loop {
         let PiecePage {
             incarnation,
@@ -107,6 +111,7 @@ pub(super) async fn list(
         if let Some(info) = map.disks.values().find(|d| d.incarnation == incarnation) {
             found.add(info.id, &pieces).map_err(RpcError::internal)?;
         }
+
         count += pieces.len() as u64;
         after = next;
         if after.is_none() {
@@ -152,6 +157,7 @@ pub(super) async fn read_blocks(
         else {
             continue;
         };
+
         let read = if table.pool.scheme.is_striped() {
             gather(endpoint, map, seeds, &found).await
         } else {
@@ -176,6 +182,7 @@ async fn copy(
         let Some(node) = map.node_of(disk) else {
             continue;
         };
+
         let target = target_of(map, &node.name, seeds);
         match read_piece(endpoint, &target, PoolChunk { pool, chunk }, disk, None).await {
             Ok(bytes) if ChunkId::of(&bytes) == chunk => return Some(bytes),
@@ -205,12 +212,14 @@ async fn gather(
     let scheme = map.pools.get(&pool)?.pool.scheme;
     let length = found.length()?;
     let digests = found.digests();
+
     let mut shards: Vec<Option<Vec<u8>>> = vec![None; scheme.width()];
     for (slot, disk) in found.pieces.iter().map(|(disk, piece)| (piece.slot, *disk)) {
         let there = shards.get(usize::from(slot)).is_none_or(Option::is_some);
         let Some(node) = map.node_of(disk).filter(|_| !there) else {
             continue;
         };
+
         let target = target_of(map, &node.name, seeds);
         match read_piece(
             endpoint,
@@ -237,10 +246,12 @@ async fn gather(
                 "cannot read a shard of a manifest block"
             ),
         }
+
         if shards.iter().flatten().count() >= scheme.needed() {
             break;
         }
     }
+
     let joined = Stripe::new(scheme).and_then(|stripe| stripe.join(shards, length));
     let bytes = joined
         .inspect_err(|e| {
@@ -269,12 +280,14 @@ async fn read_piece(
         offset: 0,
         length: u32::MAX,
     };
+
     let mut reply = endpoint
         .ask(target, &DataRequest::ReadPiece(request).into(), TIMEOUT)
         .await?;
     let Response::Piece { length, .. } = reply.response else {
         return Err(RpcError::internal("unexpected response type"));
     };
+
     let reading = collect(&mut reply.body, length as usize, |_| ());
     let late = |_| {
         RpcError::new(

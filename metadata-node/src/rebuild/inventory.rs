@@ -1,4 +1,5 @@
-//! The pieces that a rebuild finds on the data nodes, in a temporary database, so that memory does not grow with them.
+//! Stores the pieces that a rebuild finds on the data nodes in a temporary database, so that memory
+//! use stays bounded.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -50,7 +51,8 @@ impl FoundChunk {
             .is_some_and(|table| slots.len() >= table.pool.scheme.needed())
     }
 
-    /// Only a replica or the first shard shows whether a chunk is a manifest block.
+    /// Returns whether the chunk may be a manifest block. Only a replica or the first shard shows
+    /// this; if neither was found, the chunk's length decides.
     pub(super) fn may_be_block(&self) -> bool {
         let is_unknown = self
             .pieces
@@ -60,7 +62,8 @@ impl FoundChunk {
             || is_unknown && self.length().is_some_and(may_be_block)
     }
 
-    /// A shard that does not match its disk's current slot can be read, but does not count as in place.
+    /// Returns the disks whose piece is in place. A shard that does not match its disk's current
+    /// slot is readable, but is left out.
     pub(super) fn holders(&self, map: &Topology) -> Vec<DiskId> {
         let slot_of = |disk| map.row_of(self.key.pool, &self.key.chunk)?.1.slot_of(disk);
         let in_place = self
@@ -106,6 +109,8 @@ impl Inventory {
         })
     }
 
+    /// Iterates over all chunks. The pieces of a chunk are adjacent, because their keys share a
+    /// prefix.
     pub(super) fn chunks(
         &self,
     ) -> Result<impl Iterator<Item = Result<FoundChunk, StoreError>> + use<>, StoreError> {
@@ -114,6 +119,7 @@ impl Inventory {
             .freeze(&[PIECES])?
             .map(|pair| decode::<(DiskId, HeldPiece)>(&pair?.1))
             .peekable();
+
         Ok(std::iter::from_fn(move || {
             Some(all.next()?.map(|first| {
                 let key = first.1.key;

@@ -55,12 +55,14 @@ pub(super) struct Writer<'a> {
     /// The pieces of the chunks of `files`.
     pub(super) holders: Holders,
     pub(super) shards: Shards,
-    /// Files that the backup has only as removed ones. They may have been restored since.
+    /// Files that the backup records only as removed. They may have been restored after the backup
+    /// was taken.
     pub(super) expiring: BTreeSet<FileId>,
     pub(super) list: BufWriter<File>,
 }
 
 impl Writer<'_> {
+    /// Adds a recovered file to the state. `how` is the recovery method, for the file list.
     fn add(
         &mut self,
         pool: PoolId,
@@ -73,11 +75,13 @@ impl Writer<'_> {
         if has_moved && !chunks.iter().all(|found| found.is_readable(self.map)) {
             return Ok(());
         }
+
         for found in chunks {
             self.holders
                 .insert((pool, found.key.chunk), found.holders(self.map));
             self.shards.insert((pool, found.key.chunk), found.digests());
         }
+
         let pins = !has_moved || self.expiring.contains(&id);
         if pins {
             let name = self
@@ -87,6 +91,7 @@ impl Writer<'_> {
                 .map_or("-", |t| t.pool.name.as_str());
             writeln!(self.list, "{id} {name} {} {how}", manifest.size())?;
         }
+
         let file = FoundFile { pool, manifest };
         if has_moved {
             self.state.adopt_moved(
@@ -100,6 +105,7 @@ impl Writer<'_> {
         } else {
             self.files.push(file);
         }
+
         if self.holders.len() >= BATCH {
             self.flush()
         } else {
@@ -107,7 +113,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Returns those of a file's pools that no longer have all of its chunks.
+    /// Returns the pools that list the file but no longer hold all of its chunks.
     fn pools_left(&self, file: &FileId, chunks: &[FoundChunk]) -> Result<Vec<PoolId>, StoreError> {
         let mut left = Vec::new();
         for pool in self.state.pools_of(file)? {
@@ -122,6 +128,7 @@ impl Writer<'_> {
                 }
             }
         }
+
         Ok(left)
     }
 
@@ -158,6 +165,7 @@ impl Writer<'_> {
             pool,
             chunk: *chunk,
         };
+
         let made = match self.found.block(root)? {
             Some(Block::Part(_)) => return Ok(()),
             block => block
@@ -174,9 +182,11 @@ impl Writer<'_> {
                 return Ok(());
             }
         };
+
         if self.state.has_file(pool, &manifest.id())? && !self.expiring.contains(&manifest.id()) {
             return Ok(());
         }
+
         let chunks = manifest
             .chunks()
             .iter()
@@ -189,6 +199,7 @@ impl Writer<'_> {
             .enumerate()
             .filter(|(_, found)| found.is_readable(self.map));
         let missing = (manifest.chunks().len() - readable.clone().count()) as u64;
+
         // Also user data: a real manifest never disagrees with the lengths of its chunks.
         if readable.any(|(number, found)| found.length() != Some(manifest.chunk_length(number))) {
             return Ok(());
@@ -197,6 +208,7 @@ impl Writer<'_> {
             report.incomplete.push(root.chunk);
             return Ok(());
         }
+
         report.chunks_without_piece += missing;
         report.files_by_manifest += 1;
         chunks
@@ -217,6 +229,7 @@ impl Writer<'_> {
                 report.unknown_pool += 1;
                 continue;
             }
+
             let size = if length <= DEFAULT_CHUNK_SIZE {
                 DEFAULT_CHUNK_SIZE
             } else {
@@ -225,10 +238,12 @@ impl Writer<'_> {
             let Ok(manifest) = Manifest::new(u64::from(length), size, vec![chunk]) else {
                 continue;
             };
+
             if self.is_known_elsewhere(pool, &manifest.id())? {
                 self.add(pool, manifest, &[found], "chunk")?;
                 continue;
             }
+
             if self.found.is_named(found.key)? {
                 if (1..=DEFAULT_CHUNK_SIZE).contains(&length) {
                     derived.push((pool, chunk, length));
@@ -239,9 +254,11 @@ impl Writer<'_> {
                 }
                 continue;
             }
+
             if self.state.is_referenced(pool, &chunk)? && !self.expiring.contains(&manifest.id()) {
                 continue;
             }
+
             report.files_by_chunk += 1;
             let certain = found.is_committed();
             report.uncertain += u64::from(!certain);
@@ -252,6 +269,7 @@ impl Writer<'_> {
                 if certain { "chunk" } else { "uncertain" },
             )?;
         }
+
         Ok(self.state.adopt_derived(&derived)?)
     }
 }

@@ -86,6 +86,7 @@ fn entries(first: &[u64]) -> Vec<openraft::Entry<TypeConfig>> {
             .into(),
         )
     };
+
     let first = entry(0, EntryPayload::Membership(voters(first)));
     std::iter::once(first)
         .chain((1..=LAST).map(|index| entry(index, make(index))))
@@ -104,6 +105,7 @@ async fn make(config: &Config, entries: Vec<openraft::Entry<TypeConfig>>, applie
     let mut log = LogStore::open(&folder.join("raft"), CLUSTER, config.id, "metadata-1").unwrap();
     log.save_vote(&Vote::new(4, 3)).await.unwrap();
     log.blocking_append(entries.clone()).await.unwrap();
+
     let snapshots = SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap();
     let state = std::sync::Arc::new(view::open(folder, &log, &snapshots).unwrap());
     let mut machine = Machine::new(state.clone(), std::sync::Arc::new(snapshots));
@@ -139,6 +141,7 @@ async fn assert_recovered(config: &Config) {
         "above every term of before"
     );
     assert_eq!(log.purged().map(|id| id.index), Some(LAST));
+
     let snapshots = SnapshotFolder::open(&folder.join("snapshots"), CLUSTER).unwrap();
     let state = view::open(folder, &log, &snapshots).unwrap();
     let applied = state.applied();
@@ -151,6 +154,7 @@ async fn assert_recovered(config: &Config) {
         (1, &config.address),
         "where it listens now"
     );
+
     let (_, counters) = state.counters();
     assert!(counters.deletion_held && counters.feed_epoch == NO_EPOCH);
     assert_users_up_to(&state, LAST);
@@ -161,6 +165,7 @@ async fn recovery_applies_the_whole_log_and_keeps_the_old_directory() {
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     make(&config, entries(&[1, 2, 3]), 4).await;
+
     let survivor = open(&config).await.unwrap();
     let standing = survivor.standing().clone();
     let told = (
@@ -179,11 +184,13 @@ async fn recovery_applies_the_whole_log_and_keeps_the_old_directory() {
             .collect::<Vec<_>>(),
         [(1, true), (2, true), (3, true)]
     );
+
     // While the directory is open, it is locked against a node and against a second survivor.
     assert!(matches!(
         open(&config).await,
         Err(SurvivorError::Folder(FolderError::Locked(_)))
     ));
+
     let recovered = survivor.recover().await.unwrap();
     assert_eq!(
         (&recovered.standing, recovered.snapshot.index),
@@ -191,11 +198,14 @@ async fn recovery_applies_the_whole_log_and_keeps_the_old_directory() {
     );
     assert_eq!(recovered.snapshot.audit.troubles, Vec::<String>::new());
     assert_recovered(&config).await;
+
     // A lost state database is rebuilt from the snapshot that recovery wrote.
     std::fs::remove_dir_all(config.raw.data_dir.join("view")).unwrap();
     assert_recovered(&config).await;
+
     let alone = open(&config).await.unwrap();
     assert!(matches!(alone.may_recover(), Err(RecoverError::Alone(_))));
+
     // The old directory is unchanged.
     let mut before = config.clone();
     before.raw.data_dir = recovered.kept;
@@ -209,16 +219,19 @@ async fn a_snapshot_of_a_stopped_member_has_all_of_its_log_and_changes_nothing()
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     make(&config, entries(&[1, 2, 3]), 2).await;
+
     let out = folder.path().join("saved.snap");
     let summary = open(&config).await.unwrap().save(&out).await.unwrap();
     assert_eq!((summary.index, summary.audit.troubles.len()), (LAST, 0));
     assert_eq!(crate::verify_snapshot(&out).unwrap(), summary);
+
     let mut left: Vec<String> = std::fs::read_dir(folder.path())
         .unwrap()
         .map(|e| e.unwrap().file_name().into_string().unwrap())
         .collect();
     left.sort();
     assert_eq!(left, ["data", "saved.snap"]);
+
     let survivor = open(&config).await.unwrap();
     assert_eq!(
         (
@@ -239,11 +252,13 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
     make(&config, entries(&[1, 2, 3]), 4).await;
     let standing = open(&config).await.unwrap().standing().clone();
     let building = folder.path().join("data.recovering");
+
     // Crash during the first step.
     std::fs::create_dir_all(building.join("raft")).unwrap();
     std::fs::write(building.join("raft/0000000000.seg"), b"half of a log").unwrap();
     assert_eq!(*open(&config).await.unwrap().standing(), standing);
     std::fs::remove_dir_all(&building).unwrap();
+
     // Crash after the first step, and after the second.
     let mut survivor = open(&config).await.unwrap();
     let own = survivor.alone().unwrap();
@@ -253,8 +268,10 @@ async fn a_crash_between_the_steps_leaves_one_of_both_in_place() {
     new.raw.data_dir = building.clone();
     assert_recovered(&new).await;
     assert_eq!(*open(&config).await.unwrap().standing(), standing);
+
     std::fs::rename(&building, folder.path().join("data.before-recover-1")).unwrap();
     assert_eq!(*open(&config).await.unwrap().standing(), standing);
+
     // A finished directory that was never swapped in does not block another run.
     std::fs::create_dir(&building).unwrap();
     std::fs::write(building.join("born.json"), b"{}").unwrap();
@@ -271,17 +288,20 @@ async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
         open(&config).await,
         Err(SurvivorError::NotInitialised(_))
     ));
+
     found(&config);
     assert!(matches!(
         open(&config).await,
         Err(SurvivorError::NeverTookPart(_))
     ));
+
     let lock = FolderLock::acquire(&config.raw.data_dir).unwrap();
     assert!(matches!(
         open(&config).await,
         Err(SurvivorError::Folder(FolderError::Locked(_)))
     ));
     drop(lock);
+
     // The member's own log shows that it was removed.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
@@ -292,6 +312,7 @@ async fn a_folder_that_is_no_survivor_s_is_refused_and_left_as_it_was() {
         Err(RecoverError::NotAMember { id: 1, .. })
     ));
     assert!(!folder.path().join("data.recovering").exists());
+
     // The first entries of the log are missing, and no snapshot covers them.
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
@@ -310,9 +331,11 @@ async fn the_last_membership_in_the_log_counts() {
     let mut all = entries(&[1, 2, 3]);
     all[LAST as usize] = entry(LAST, EntryPayload::Membership(voters(&[1, 4, 5])));
     make(&config, all, 4).await;
+
     let survivor = open(&config).await.unwrap();
     let ids: Vec<u64> = survivor.standing().members.iter().map(|m| m.id).collect();
     assert_eq!(ids, [1, 4, 5]);
+
     let folder = tempfile::tempdir().unwrap();
     let config = config_in(folder.path());
     let mut all = entries(&[1, 2, 3]);

@@ -1,4 +1,5 @@
-//! Requests of gateways: those made for an access key or an anonymous caller, and their own.
+//! Handlers for a gateway's own requests, and for requests that it makes on behalf of an access key
+//! or an anonymous caller.
 
 use wmall_proto::access_key::{KeyGrant, KeyId};
 use wmall_proto::health::{GatewayReport, Traffic};
@@ -14,7 +15,8 @@ use super::caller::{Caller, Via};
 use super::{Service, store_failed};
 
 impl Service {
-    /// Returns the caller and the request that an `ActFor` stands for.
+    /// Decodes the request inside an `ActFor`, and identifies the caller on whose behalf the
+    /// gateway sent it.
     pub(super) async fn unwrap(
         &self,
         gateway: Peer,
@@ -22,6 +24,7 @@ impl Service {
         request: &[u8],
     ) -> Result<(Caller, MetadataRequest), RpcError> {
         use CallKind::{Administer, Commit, Name, Read, Resolve, Store, StoreVersion, WriteBatch};
+
         self.state.check_gateways()?;
         let mut request: MetadataRequest = codec::decode(request)
             .map_err(|error| RpcError::new(ErrorCode::BadRequest, error.to_string()))?;
@@ -46,6 +49,7 @@ impl Service {
                 return Err(RpcError::new(ErrorCode::Denied, reason));
             }
         }
+
         let peer = Peer {
             role: Role::Client,
             ..gateway
@@ -59,6 +63,7 @@ impl Service {
                 request,
             ));
         };
+
         let KeyGrant { user, scopes, .. } = self.key_grant(&id, ErrorCode::Denied)?;
         Ok((
             Caller {
@@ -77,12 +82,14 @@ impl Service {
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
         self.state.check_gateways()?;
+
         let known = self.state.gateways().map_err(|e| store_failed(&e))?;
         if known.contains(name) != report.is_some() {
             self.proposer
                 .propose(None, Command::SetGateway(name.clone(), report.is_some()))
                 .await?;
         }
+
         if let Some(report) = report {
             self.status.gateways.record(name, report, &known);
         }
@@ -118,6 +125,7 @@ impl Service {
         )
     }
 
+    /// Looks up an access key's user and scopes. Fails with `code` if the key is not usable.
     fn key_grant(&self, id: &KeyId, code: ErrorCode) -> Result<KeyGrant, RpcError> {
         let grant = self
             .state
@@ -148,8 +156,9 @@ impl Service {
         let Err(denied) = authorize(peer.role, request, || self.scopes(caller)) else {
             return Ok(());
         };
-        // A gateway sends these queries only for a file that its caller has found by name, or for its own use. The handler
-        // checks the buckets of a file.
+
+        // A gateway sends these queries only for its own use, or for a file that its caller has
+        // already found by name. For a file query, the handler checks access to the file's buckets.
         let is_follow_up = matches!(
             request,
             MetadataRequest::Read {
@@ -160,6 +169,7 @@ impl Service {
                 ..
             }
         );
+
         match via {
             Via::Key(..) | Via::Anonymous if is_follow_up || self.has_right(caller, request)? => {
                 Ok(())

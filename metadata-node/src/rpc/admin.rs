@@ -23,6 +23,7 @@ impl Service {
             MemberCommand::Remove { id } => format!("meta member rm {id}"),
             MemberCommand::SetAddress(member) => format!("meta member set-address {member}"),
         };
+
         // A member may set its own address. Every other change requires an operator.
         let is_member = by.role == Role::Metadata;
         let own =
@@ -33,6 +34,7 @@ impl Service {
                 "a metadata node may only change its own address",
             ));
         }
+
         if let MemberCommand::SetAddress(member) = &command {
             self.reads.wait().await?;
             if self.members.is_known(member) {
@@ -42,6 +44,7 @@ impl Service {
                 self.members.check_free(member)?;
             }
         }
+
         // Write the audit entry first, because the change may remove the leader. A member's own announcement
         // is retried until it succeeds, so it is only logged, not audited.
         if !own {
@@ -72,6 +75,7 @@ impl Service {
         ) {
             self.state.check_gateways()?;
         }
+
         let new_key = |id, user, scopes, ttl_ms: Option<u64>| {
             let created_ms = self.clock.date_ms();
             AccessKey {
@@ -82,6 +86,7 @@ impl Service {
                 expires_ms: ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms)),
             }
         };
+
         let command = match command {
             UserCommand::CreatePool {
                 name,
@@ -136,7 +141,8 @@ impl Service {
                 )
             }
             UserCommand::Upkeep(mut command) => {
-                // No other reader of the bucket can report for this mirror.
+                // Qualify the name with the caller's, so that no other reader of the bucket can
+                // report for this mirror.
                 if let UpkeepCommand::ReportMirror(_, name, Some(_)) = &mut command {
                     *name = wmall_proto::copies::mirror_name(&by.name, name);
                 }
@@ -201,11 +207,13 @@ impl Service {
             UserCommand::AllowDeletion { force } => self.allow_deletion(force).await?,
             UserCommand::Operate(operation) => self.operate(operation).await?,
         };
+
         self.proposer.propose_act(Some(request), by, command).await
     }
 }
 
-/// Bounds what a rejected command adds to the audit log.
+/// Maximum encoded size of an upkeep command. Limits how much a rejected command adds to the audit
+/// log.
 const MAX_UPKEEP_BYTES: usize = 2048;
 /// Bounds on a join token's validity period, in milliseconds.
 const MIN_TTL_MS: u64 = 1_000;
@@ -216,6 +224,7 @@ const MAX_TTL_MS: u64 = 30 * 86_400_000;
 fn check_token(token: &TokenRecord, ttl_ms: u64) -> Result<(), RpcError> {
     let is_user = matches!(token.role, Role::Client | Role::Validator);
     let refused = |code, why: &str| Err(RpcError::new(code, why));
+
     if !(MIN_TTL_MS..=MAX_TTL_MS).contains(&ttl_ms) {
         return refused(
             ErrorCode::OutOfBounds,
@@ -237,5 +246,6 @@ fn check_token(token: &TokenRecord, ttl_ms: u64) -> Result<(), RpcError> {
             "only client and validator tokens can have scopes",
         );
     }
+
     Ok(())
 }

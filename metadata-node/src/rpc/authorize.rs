@@ -36,6 +36,7 @@ pub(crate) fn authorize(
     if matches!(role, Role::Admin | Role::Data | Role::Metadata) {
         return Ok(());
     }
+
     let need = need_of(request);
     let hint = match need {
         Need::Viewer | Need::Operator => {
@@ -43,6 +44,7 @@ pub(crate) fn authorize(
         }
         _ => "an operator can grant scopes: `wmall user set NAME SCOPE…`",
     };
+
     let (allowed, what) = match need {
         Need::Role => return Ok(()),
         Need::Viewer if role == Role::Viewer => return Ok(()),
@@ -67,6 +69,7 @@ pub(crate) fn authorize(
             )
         }
     };
+
     if allowed {
         return Ok(());
     }
@@ -146,7 +149,7 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Insight(InsightQuery::Work | InsightQuery::Usage) => Need::Role,
         Query::Inspect { versions, .. } => match &versions[..] {
             [only] => Need::Bucket(Some(&only.bucket), Access::Read),
-            // The handler authorises each by itself.
+            // The handler authorises each version separately.
             _ => Need::Role,
         },
         Query::Versions(listing) | Query::VersionRecords(listing) => {
@@ -299,6 +302,7 @@ mod tests {
             request,
             command: UserCommand::AllowDeletion { force: false },
         };
+
         let requests = [
             list,
             remove(false),
@@ -309,6 +313,7 @@ mod tests {
             revoke,
             read(Query::Tokens),
         ];
+
         let table: [(&[&str], [bool; 8]); 7] = [
             (&[], [false; 8]),
             (
@@ -336,6 +341,7 @@ mod tests {
                 [true, true, true, true, true, true, false, false],
             ),
         ];
+
         for (scopes, expected) in table {
             let found = requests.each_ref().map(|r| check(Role::Client, scopes, r));
             assert_eq!(found, expected, "{scopes:?}");
@@ -347,6 +353,7 @@ mod tests {
                 "{scopes:?}"
             );
         }
+
         assert_eq!(
             requests.each_ref().map(|r| check(Role::Admin, &[], r)),
             [true; 8]
@@ -357,6 +364,7 @@ mod tests {
                 .map(|r| check(Role::Viewer, &["*:admin"], r)),
             [false; 8]
         );
+
         let seen = [
             read(Query::Jobs),
             read(Query::Layout),

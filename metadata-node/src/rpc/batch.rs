@@ -22,6 +22,7 @@ impl Service {
         check_limit("items", writes.len(), MAX_METADATA_ITEMS)?;
         self.must_lead()?;
         self.state.check_batches()?;
+
         Ok(Response::Written(
             join_all(writes.into_iter().map(|write| self.write(caller, write))).await,
         ))
@@ -69,6 +70,8 @@ impl Service {
         }
     }
 
+    /// Looks up object versions. A single version is already authorised; in a batch, each version
+    /// is authorised here and gets its own result.
     pub(super) fn inspect(
         &self,
         caller: &Caller,
@@ -76,6 +79,7 @@ impl Service {
         with_parts: bool,
     ) -> Result<Response, RpcError> {
         check_limit("items", versions.len(), MAX_METADATA_ITEMS)?;
+
         let in_batch = |version: &VersionRef| {
             let query = Query::Inspect {
                 versions: vec![version.clone()],
@@ -88,6 +92,7 @@ impl Service {
                     query,
                 },
             )?;
+
             let mut found = self.state.inspect(version, false).map_err(query_failed)?;
             if let FoundVersion::Object(object, _) = &mut found {
                 object.file.chunks.truncate(MAX_RESOLVED_CHUNKS);
@@ -95,6 +100,7 @@ impl Service {
             }
             Ok(found)
         };
+
         Ok(Response::Read(QueryReply::Inspected(match versions {
             [only] => vec![Ok(self
                 .state
@@ -113,6 +119,7 @@ impl Service {
         check_limit("items", names.len(), MAX_METADATA_ITEMS)?;
         self.reads.wait().await?;
         self.state.check_batches()?;
+
         let mut results = Vec::with_capacity(names.len());
         for (bucket, name) in names {
             results.push(
@@ -131,12 +138,14 @@ impl Service {
                 query: query.clone(),
             },
         )?;
+
         let Response::Read(QueryReply::Described(mut found)) = self.read(false, &query).await?
         else {
             return Err(RpcError::internal(
                 "the reply to an object lookup has the wrong type",
             ));
         };
+
         found.file.chunks.truncate(MAX_RESOLVED_CHUNKS);
         found.file.chunks.shrink_to_fit();
         Ok(*found)

@@ -12,6 +12,7 @@ pub(super) struct Caller {
     pub(super) via: Via,
 }
 
+/// How the caller authenticated.
 pub(super) enum Via {
     Certificate,
     Key(KeyId, Vec<Scope>),

@@ -24,6 +24,7 @@ use crate::rpc::{Service, bounded};
 const CHUNKS_PER_YIELD: usize = 16;
 
 impl Service {
+    /// Validates a commit and its receipts, and proposes it to Raft.
     pub(super) async fn commit(
         &self,
         request: RequestId,
@@ -33,6 +34,7 @@ impl Service {
         properties: Option<Box<Properties>>,
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
+
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
         let is_repair = matches!(annotation, Some((Purpose::Repair, _)));
         if is_repair || matches!(annotation, Some((Purpose::Copy { .. }, _))) {
@@ -50,20 +52,24 @@ impl Service {
                 "metadata nodes, and only they, commit moves",
             ));
         }
+
         if let Some((_, attributes)) = &annotation {
             self.state.check_gateways()?;
             attributes.check()?;
         }
+
         let topology = self.state.topology();
         if let Err(error) = self.check_commit(&topology, &mut commit).await {
             return Err(self.confirmed(&topology, error).await);
         }
+
         let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = &commit;
         if let Some(claimed) = chunks.iter().find(|chunk| chunk.receipts.is_empty())
             && !self.may_reuse_chunks(caller)?
         {
             return Ok(Response::NeedChunks(vec![claimed.id]));
         }
+
         let by = caller.actor();
         let command = match (Command::from_commit(by.clone(), commit), annotation) {
             (command, None) => command,
@@ -90,6 +96,7 @@ impl Service {
                 ));
             }
         };
+
         self.proposer.propose_for(Some(request), by, command).await
     }
 
@@ -133,6 +140,7 @@ impl Service {
                 (*upload, *pool, chunks)
             }
         };
+
         if upload.started_ms() > self.clock.now_ms().saturating_add(UPLOAD_SKEW_MS) {
             let reason =
                 format!("upload {upload} has a start time more than an hour in the future");
@@ -141,6 +149,7 @@ impl Service {
                      map",
             ));
         }
+
         if chunks.len() > MAX_PIECES_PER_COMMIT {
             let reason = format!(
                 "the commit has {} chunks, but the limit is {MAX_PIECES_PER_COMMIT}",
@@ -158,6 +167,7 @@ impl Service {
             );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
+
         let unknown = || RpcError::not_found(format!("pool with id {}", pool.0));
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let width = if scheme.is_striped() {
@@ -177,6 +187,7 @@ impl Service {
             );
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
+
         for few in chunks.chunks_mut(CHUNKS_PER_YIELD) {
             for chunk in few {
                 self.verify_receipts(topology, upload, (pool, scheme), chunk)?;
@@ -184,6 +195,7 @@ impl Service {
             // Yield to other tasks: with three replicas, a full part carries about 12,000 signatures.
             tokio::task::yield_now().await;
         }
+
         Ok(())
     }
 
@@ -213,12 +225,14 @@ impl Service {
                 Err(error) => last = Some(error),
             }
         }
+
         // One disk's bad receipt does not invalidate the others. But reject a chunk with no valid receipt: it
         // would turn into a claim that the chunk is already stored, which the client did not make.
         if let Some(error) = last {
             if good.is_empty() {
                 return Err(error);
             }
+
             tracing::warn!(
                 name: "a_receipt_does_not_count",
                 %error, chunk = %chunk.id,
@@ -250,11 +264,13 @@ impl Service {
         self.must_lead()?;
         bounded(receipts.len())?;
         bounded(clean.len() / 16)?;
+
         let topology = self.state.topology();
         let (incarnation, pieces) = match self.fetched(&topology, disk, &receipts) {
             Ok(fetched) => fetched,
             Err(error) => return Err(self.confirmed(&topology, error).await),
         };
+
         let command = Command::CloseTickets {
             disk,
             incarnation,
@@ -278,6 +294,7 @@ impl Service {
             .get(&disk)
             .ok_or_else(|| RpcError::not_found(disk))?;
         let incarnation = info.incarnation;
+
         let mut pieces = Vec::with_capacity(receipts.len());
         for signed in receipts {
             if signed.receipt.disk != disk || signed.receipt.incarnation != incarnation {
@@ -286,6 +303,7 @@ impl Service {
                 return Err(RpcError::new(ErrorCode::BadReceipt, reason));
             }
             self.verify_receipt(topology, signed)?;
+
             let Receipt {
                 pool,
                 chunk,
@@ -300,6 +318,7 @@ impl Service {
                 digest,
             });
         }
+
         Ok((incarnation, pieces))
     }
 }

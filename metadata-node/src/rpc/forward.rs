@@ -23,7 +23,7 @@ pub(crate) const FORWARDED: Bounds = Bounds {
     first: 16,
     reserve: 96,
 };
-/// Slightly longer than the leader's timeout for a proposal.
+/// Timeout for a forwarded call. It is slightly longer than the leader's timeout for a proposal.
 const TIMEOUT: Duration = Duration::from_secs(11);
 
 /// A call, with the caller's certificate and the follower's vote.
@@ -49,12 +49,14 @@ impl Service {
         if is_leader(&self.raft) || self.state.counters().1.feature_level < WIDE_AREA {
             return None;
         }
+
         let leader = leader(&self.raft)?;
         let target = target(&leader)?;
         let _place = self
             .forwarded
             .try_take(Arc::new(peer.actor()), peer.role.is_privileged(), 1)
             .ok()?;
+
         let Peer {
             role,
             node,
@@ -80,12 +82,14 @@ impl Service {
                 .address(&leader, RaftRequest::Forward(codec::encode(&forwarded))),
         )
         .into();
+
         // A membership change may take longer, and ends with its own timeout.
         let timeout = if request.kind() == CallKind::Member {
             10 * TIMEOUT
         } else {
             TIMEOUT
         };
+
         let mut metrics = self.raft.server_metrics();
         let why = tokio::select! {
             response = self.endpoint.call(&target, &call, timeout) => match response {
@@ -94,7 +98,9 @@ impl Service {
             },
             _ = metrics.wait_for(|now| now.vote.leader_id.term > vote.0) => "an election has started".into(),
         };
-        // The leader may have executed the call, which `NotLeader` would deny.
+
+        // Do not return `NotLeader`: that implies the call had no effect, but the leader may have
+        // executed it.
         let error = RpcError::new(
             ErrorCode::NoQuorum,
             format!("no response from the leader: {why}"),
@@ -110,6 +116,7 @@ impl Service {
         bytes: &[u8],
     ) -> Result<Response, RpcError> {
         self.peers.check_call_incarnations(call)?;
+
         let malformed =
             |error: codec::CodecError| RpcError::new(ErrorCode::BadRequest, error.to_string());
         let Forwarded {
@@ -123,6 +130,7 @@ impl Service {
             request,
         } = codec::decode(bytes).map_err(malformed)?;
         let request: Request = codec::decode(&request).map_err(malformed)?;
+
         let peer = Peer {
             cluster: self.cluster,
             role,
@@ -132,6 +140,7 @@ impl Service {
             begins_ms,
             expires_ms,
         };
+
         if peer.is_revoked(&self.state.topology().revoked) || !role.may_call(request.kind()) {
             let reason = format!(
                 "the certificate of {} is revoked, or does not permit this call",
@@ -139,6 +148,7 @@ impl Service {
             );
             return Err(RpcError::new(ErrorCode::Denied, reason));
         }
+
         Witness {
             member: call.from,
             vote,

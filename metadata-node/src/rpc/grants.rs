@@ -39,7 +39,8 @@ impl Service {
     }
 
     fn grant(&self, (key, to): (&GrantKey, &Actor), file: FileId, chunks: &[ChunkId]) -> Grant {
-        // The cluster clock of a member that restarted without a leader lags, and its grants would have expired.
+        // Use the later of the two clocks. The cluster clock lags on a member that restarted
+        // without a leader, so grants dated by it would already have expired.
         key.grant(
             to,
             file,
@@ -48,7 +49,8 @@ impl Service {
         )
     }
 
-    /// Adds a grant for the start of each file in a response, which the caller was allowed to get.
+    /// Adds a read grant for the first page of each file in `response`. The request must already be
+    /// authorised.
     pub(super) fn with_grants(&self, issue: (&GrantKey, &Actor), response: Response) -> Response {
         let starts = pages(&response).into_iter().filter(|page| page.first == 0);
         let grants = starts
@@ -73,7 +75,11 @@ impl Service {
         Ok(matches!(caller.via, Via::Key(..)) || self.reads_everything(caller)?)
     }
 
-    /// A lookup finds only the current objects of public buckets. A download that has begun survives an overwrite.
+    /// Checks that the caller may read `file` by its id.
+    ///
+    /// For a gateway's caller without a scope, a lookup (`is_lookup`) finds only the current
+    /// objects of public buckets. Later requests are less strict, so that a download in progress
+    /// survives an overwrite.
     fn check_file(&self, caller: &Caller, file: &FileId, is_lookup: bool) -> Result<(), RpcError> {
         let is_of_gateway = !matches!(caller.via, Via::Certificate);
         let is_open = || {
@@ -83,6 +89,7 @@ impl Service {
                 self.state.is_shared(file, caller.key_user())
             }
         };
+
         if self.reads_everything(caller)?
             || self
                 .state
@@ -92,6 +99,7 @@ impl Service {
         {
             return Ok(());
         }
+
         let reason = format!(
             "reading file {file} requires a scope on a bucket that contains it, or on all buckets"
         );
@@ -103,6 +111,7 @@ impl Service {
         let Via::Key(_, scopes) = &caller.via else {
             return Ok(());
         };
+
         if file.first > 0
             || self.grant_key()?.is_none()
             || self
@@ -116,6 +125,7 @@ impl Service {
         {
             return Ok(());
         }
+
         Err(RpcError::not_found(format!("file {}", file.id)))
     }
 
@@ -127,8 +137,9 @@ impl Service {
         }
     }
 
-    /// Runs a query whose result may depend on the caller. `issue` is the key that was current when the request arrived,
-    /// and the principal of the connection.
+    /// Runs a query whose result may depend on the caller. `issue` holds the grant key that was
+    /// current when the request arrived, and the connection's principal, to which grants are
+    /// issued.
     pub(super) async fn read_as(
         &self,
         (caller, issue): (&Caller, Option<(&GrantKey, &Actor)>),
@@ -143,6 +154,7 @@ impl Service {
         {
             self.reads.wait().await?;
         }
+
         let grant = match (query, issue) {
             (
                 Query::Inspect {
@@ -197,6 +209,7 @@ impl Service {
                 return Ok(response);
             }
         };
+
         Ok(Response::Read(QueryReply::Grant(grant)))
     }
 }

@@ -95,11 +95,13 @@ impl Handler for Service {
         } = call;
         let kind = request.kind();
         let started = Instant::now();
+
         if let Request::Metadata(MetadataRequest::Snapshot { local }) = request {
             let ok = self.send_snapshot(peer.actor(), local, replier).await;
             self.calls.record(kind.as_str(), ok, started);
             return;
         }
+
         let may_forward = replier.may_forward();
         let serving = async {
             if let Request::Metadata(MetadataRequest::Raft(call)) = &request {
@@ -115,12 +117,14 @@ impl Handler for Service {
                     _ => {}
                 }
             }
+
             if may_forward && let Some(answer) = Box::pin(self.forward(&peer, &request)).await {
                 return answer;
             }
             self.serve_here(peer, request).await
         };
         let answer = replier.reporting(serving).await;
+
         self.calls.record(kind.as_str(), answer.is_ok(), started);
         self.insight.activity.count_request(kind, started.elapsed());
         replier.send(answer).await;
@@ -151,6 +155,7 @@ impl Service {
         error
     }
 
+    /// Serves a request on this member, without forwarding it.
     async fn serve_here(&self, peer: Peer, request: Request) -> Result<Response, RpcError> {
         match request {
             Request::Metadata(request) => self.serve(peer, request, false).await,
@@ -163,21 +168,24 @@ impl Service {
         }
     }
 
+    /// Identifies the caller, runs the request, and attaches read grants if `wants_grants` is set.
     async fn serve(
         &self,
         peer: Peer,
         request: MetadataRequest,
         wants_grants: bool,
     ) -> Result<Response, RpcError> {
-        // The key must be read before any scope.
+        // The grant key must be read before the caller's scopes.
         let may_grant = wants_grants || matches!(request.kind(), CallKind::Read | CallKind::ActFor);
         let key = if may_grant { self.grant_key()? } else { None };
         let principal = peer.actor();
         let issue = key.as_ref().map(|key| (key, &principal));
+
         let (caller, request) = match request {
             MetadataRequest::ActFor { key, request } => self.unwrap(peer, key, &request).await?,
             request => (Caller::direct(peer), request),
         };
+
         let response = self.answer(&caller, issue, request).await?;
         Ok(match issue.filter(|_| wants_grants) {
             Some(issue) => self.with_grants(issue, response),
@@ -185,6 +193,7 @@ impl Service {
         })
     }
 
+    /// Authorises a request and passes it to its handler.
     async fn answer(
         &self,
         caller: &Caller,
@@ -264,6 +273,7 @@ impl Service {
                     return Err(RpcError::new(ErrorCode::PreconditionFailed, reason)
                         .hint("request the list again"));
                 }
+
                 self.close_tickets(peer.actor(), disk, receipts, clean, as_of)
                     .await
             }
@@ -276,6 +286,7 @@ impl Service {
                 self.own_disk(peer, disk)?;
                 bounded(groups.len().max(exclude.len()))?;
                 self.reads.wait().await?;
+
                 let silent = self.silent(&self.state.topology());
                 let listing = Listing {
                     groups: &groups,
@@ -290,6 +301,7 @@ impl Service {
                 self.own_disk(peer, disk)?;
                 bounded(chunks.len())?;
                 self.reads.wait().await?;
+
                 let known = self
                     .state
                     .pieces_known(disk, &chunks)
@@ -366,6 +378,7 @@ impl Service {
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
         self.state.check_name_command(&command)?;
+
         let for_good = command.is_for_good();
         let command = Command::Name(command);
         match for_good {

@@ -37,12 +37,14 @@ impl Service {
             );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
+
         self.reads.wait().await?;
         // Check early to avoid a useless Raft entry. The state machine checks again.
         self.state.check_disks(&registration)?;
         if let Some(registered) = self.state.registered(&registration) {
             return Ok(Response::Registered(registered));
         }
+
         let replaces = match self.refuse_clone(&registration) {
             Err(refused) if refused.code == ErrorCode::AlreadyExists => {
                 if self.liveness.refuse(&registration.node, Instant::now()) {
@@ -53,6 +55,7 @@ impl Service {
             }
             judged => judged?,
         };
+
         self.merge_revocations(&by, &registration).await?;
         self.liveness.admit(&registration.node);
         let older = self.older_copies(&registration);
@@ -76,6 +79,7 @@ impl Service {
             return Ok(());
         }
         self.must_lead()?;
+
         let request = MetadataRequest::GetTopology { known: 0 }.into();
         let response = self
             .endpoint
@@ -94,6 +98,7 @@ impl Service {
         else {
             return Ok(());
         };
+
         let missing = self
             .state
             .missing_revocations(map.decode().map_err(RpcError::internal)?.revoked);
@@ -134,6 +139,7 @@ impl Service {
         else {
             return Ok(runs);
         };
+
         let now = Instant::now();
         let same_address = known.address == *address;
         let is_ip = matches!(address.host(), Host::Ip(_));
@@ -144,6 +150,7 @@ impl Service {
             );
             Err(RpcError::new(ErrorCode::Busy, reason))
         };
+
         if same_address && self.state.starts_after(registration) {
             let gone = if is_ip {
                 Some(true)
@@ -156,6 +163,7 @@ impl Service {
                 None => return unsure(),
             }
         }
+
         let (state, heard, _) = self.liveness.of(node, now);
         if heard.is_none() && !same_address && !self.liveness.is_settled(&topology, now) {
             return unsure();
@@ -163,6 +171,7 @@ impl Service {
         if state != NodeState::Up || heard.is_none() {
             return Ok(runs);
         }
+
         let reason = format!("{node} is already running at {}", known.address);
         Err(RpcError::new(ErrorCode::AlreadyExists, reason)
             .hint("stop one of the two processes; if one is a cloned node, wipe its disks before it joins"))
@@ -197,6 +206,7 @@ impl Service {
             .disks
             .values()
             .filter(|d| d.node == registration.node);
+
         let is_older = |disk: &&DiskInfo| {
             let comes = registration
                 .disks
@@ -207,6 +217,7 @@ impl Service {
                 comes.incarnation == heard.incarnation && comes.end < heard.end
             })
         };
+
         of_node.filter(is_older).map(|disk| disk.id).collect()
     }
 
@@ -221,6 +232,7 @@ impl Service {
         if self.state.process_of(node) == Some(process) {
             return Ok(());
         }
+
         self.reads.wait().await?;
         match self.state.process_of(node) {
             Some(known) if known == process => Ok(()),
@@ -254,9 +266,11 @@ impl Service {
             let what = format!("data node {}; it must register first", heartbeat.node);
             return Err(RpcError::not_found(what));
         }
+
         self.clock.hear(heartbeat.node.as_str(), heartbeat.now_ms);
         self.check_process(by, &heartbeat.node, heartbeat.process)
             .await?;
+
         let disks: Vec<DiskId> = heartbeat.disks.iter().map(|d| d.disk).collect();
         let (feed_epoch, feed) = self
             .state
@@ -268,6 +282,7 @@ impl Service {
             ));
         }
         let work = self.state.work_of(&disks);
+
         // A map version from another incarnation of the metadata cannot serve as the base of a delta.
         let same_life = heartbeat.topology_epoch == feed_epoch;
         let known = heartbeat.topology;
@@ -280,6 +295,7 @@ impl Service {
         };
         let topology = self.topology(if changes.is_some() { u64::MAX } else { known });
         let level = self.repairer.level();
+
         // A full map may fill the message, so defer the commit feed to the next heartbeat, which follows
         // immediately.
         let feed = if topology.topology.is_some() {
@@ -287,6 +303,7 @@ impl Service {
         } else {
             feed
         };
+
         let upload_grace_ms = self.upload_grace_ms;
         let reply = HeartbeatReply {
             topology,
@@ -313,6 +330,7 @@ impl Service {
         doubted: Vec<DoubtedPiece>,
     ) -> Result<Response, RpcError> {
         self.reads.wait().await?;
+
         let mut asked: Vec<PoolChunk> = chunks
             .into_iter()
             .map(|(pool, chunk)| PoolChunk { pool, chunk })
@@ -326,6 +344,7 @@ impl Service {
                 asked.push(piece.key);
             }
         }
+
         let unreported = self
             .state
             .unreported(disk, &asked)
@@ -333,6 +352,7 @@ impl Service {
         if unreported.is_empty() {
             return Ok(Response::Done);
         }
+
         let chunks = unreported.into_iter().map(|c| (c.pool, c.chunk)).collect();
         self.proposer
             .propose_for(None, by, Command::ReportBad { disk, chunks })

@@ -39,9 +39,11 @@ impl Service {
         self.planned(operation).await.map(Command::Operate)
     }
 
+    /// Runs the leader's checks of an operation, and resolves its node and disk names.
     async fn planned(&self, operation: Operation) -> Result<Operate, RpcError> {
         self.reads.wait().await?;
         let topology = self.state.topology();
+
         let operate = match operation {
             Operation::Drain(place) => {
                 let disks = disks_at(&topology, &place)?;
@@ -110,6 +112,7 @@ impl Service {
             bytes,
             stuck,
         } = self.preview(topology, &disks).await?;
+
         if stuck > 0 {
             let reason = format!(
                 "{stuck} of the {slots} slots on {what} cannot be moved: no other disk can take them \
@@ -119,6 +122,7 @@ impl Service {
                 "add a node in that zone, or add capacity to the other nodes; see `wmall node ls`",
             ));
         }
+
         Ok(Operate::StartJob {
             kind,
             what,
@@ -147,6 +151,7 @@ impl Service {
                 "a disk cannot replace itself",
             ));
         }
+
         let before = &topology.disks[&from];
         let after = &topology.disks[&to];
         if after.max_bytes < before.max_bytes {
@@ -161,17 +166,20 @@ impl Service {
                 )
             });
         }
+
         if after.draining || !after.is_trusted() || self.silent(topology).contains(&to) {
             return refused(format!(
                 "{new} cannot accept data: it is draining, quarantined or unresponsive"
             ));
         }
+
         let of_old = topology.node_of(from);
         let of_new = topology.node_of(to);
         if of_old.map(|n| &n.zone) != of_new.map(|n| &n.zone) {
             tracing::info!(name: "the_successor_is_in_another_zone_rows_that_it_can_t_take_go_elsewhere", %old, %new, "the replacement disk is in another zone; slots that it cannot take will move to other \
                  disks");
         }
+
         self.start_job(
             topology,
             JobKind::Replace,
@@ -194,6 +202,7 @@ impl Service {
         if !topology.nodes.contains_key(&node) {
             return Err(RpcError::unknown_node(&node));
         }
+
         let until_ms = until(self.clock.date_ms(), for_ms)?;
         if until_ms.is_some() && !force {
             let view = self
@@ -210,21 +219,24 @@ impl Service {
                 ));
             }
         }
+
         Ok(Operate::SetMaintenance { node, until_ms })
     }
 
-    /// Checks that every metadata node supports feature level `level`. One that does not could no longer read
-    /// the log.
+    /// Checks that every metadata node supports feature level `level`. A node without that support
+    /// could no longer read the log.
     fn check_members_support_level(&self, level: u32) -> Result<(), RpcError> {
         let unsafe_with = |reason: String| {
             Err(RpcError::new(ErrorCode::Unsafe, reason)
                 .hint("`wmall upgrade status` shows the release of every node"))
         };
+
         if level > Release::own().newest_level {
             return unsafe_with(format!(
                 "the metadata leader does not support feature level {level}"
             ));
         }
+
         for member in self.status.members(Instant::now()) {
             let name = &member.name;
             match member
@@ -243,6 +255,7 @@ impl Service {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -278,11 +291,13 @@ impl Service {
         self.reads.wait().await?;
         let topology = self.state.topology();
         let disks = disks_at(&topology, place)?;
+
         let DrainPreview {
             slots,
             bytes,
             stuck,
         } = self.preview(&topology, &disks).await?;
+
         let draining = disks
             .iter()
             .all(|d| topology.disks.get(d).is_some_and(|d| d.draining));
@@ -290,6 +305,7 @@ impl Service {
             .iter()
             .map(|disk| slots_and_sources(&topology, *disk).1)
             .sum();
+
         let active = self
             .state
             .jobs()
@@ -299,6 +315,7 @@ impl Service {
             .rev()
             .find(|j| disks.iter().all(|d| j.disks.contains(d)))
             .map(|j| j.number);
+
         Ok(DrainView {
             what: place.to_string(),
             job,
@@ -327,6 +344,7 @@ impl Service {
             weights: weights.clone(),
             zones: zoned.clone(),
         };
+
         let repairer = self.repairer.clone();
         let map = topology.clone();
         let previewing = move || {
@@ -342,12 +360,14 @@ impl Service {
         let preview = wmall_tasks::blocking(previewing)
             .await
             .map_err(RpcError::internal)?;
+
         let mut zones: BTreeMap<_, (u64, u64)> = BTreeMap::new();
         let mut disks = Vec::new();
         for disk in topology.disks.values() {
             let Some(node) = topology.nodes.get(&disk.node) else {
                 continue;
             };
+
             let change = preview.disks.get(&disk.id).cloned().unwrap_or_default();
             let draft_zone = zoned.get(&node.name).unwrap_or(&node.zone).clone();
             let zone = zones.entry(draft_zone.clone()).or_default();
@@ -369,6 +389,7 @@ impl Service {
                 why_nothing: change.why_nothing.map(str::to_string),
             });
         }
+
         Ok(LayoutView {
             version: (!draft.is_empty()).then_some(draft.version),
             disks,
@@ -392,6 +413,7 @@ impl Service {
         let silent = self.liveness.silent(&self.state.topology(), Instant::now());
         let grades = self.state.grades(&silent).map_err(RpcError::internal)?;
         let unread = grades.unavailable + grades.lost;
+
         if unread > 0 && !force {
             let reason = format!(
                 "{unread} chunks are unreadable; their pieces may be on disks that would delete them once \
@@ -402,6 +424,7 @@ impl Service {
                  to give up these chunks",
             ));
         }
+
         Ok(Command::AllowDeletion { epoch: new_epoch() })
     }
 }
@@ -421,6 +444,7 @@ fn disks_at(topology: &Topology, place: &NodeOrDisk) -> Result<Vec<DiskId>, RpcE
     if !topology.nodes.contains_key(&place.node) {
         return Err(RpcError::unknown_node(&place.node));
     }
+
     let disks: Vec<DiskId> = topology.disks_at(place).iter().map(|d| d.id).collect();
     if disks.is_empty() {
         return Err(

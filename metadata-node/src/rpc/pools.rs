@@ -29,12 +29,14 @@ impl Service {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
         self.check_map_size(&name, scheme, pg_bits)?;
+
         // The cluster map may change before the replica sets are applied. The command then fails with `Busy`,
         // which is not stored as its response, so recompute and retry under the same request id.
         for _ in 0..TRIES {
             self.reads.wait().await?;
             let topology = self.state.topology();
             let candidates = self.candidates(&topology);
+
             let salt = wmall_proto::codec::encode(&name);
             let salt = ChunkId::of(&salt).0;
             let salt = salt[..8].iter().fold(0u64, |s, &b| s << 8 | u64::from(b));
@@ -42,6 +44,7 @@ impl Service {
                 RpcError::new(ErrorCode::TooFewNodes, e.to_string())
                     .hint("add data nodes, or choose a scheme with fewer pieces")
             })?;
+
             let command = Command::CreatePool {
                 name: name.clone(),
                 scheme,
@@ -58,6 +61,7 @@ impl Service {
                 answer => return answer,
             }
         }
+
         Err(RpcError::new(
             ErrorCode::Busy,
             "cannot create the pool because the cluster map keeps changing",
@@ -77,10 +81,12 @@ impl Service {
                 weight: disk.weight,
             })
         };
+
         let answers = |d: &DiskInfo| {
             d.down_since_ms.is_none() || self.repairer.is_reported_healthy(topology, d.id)
         };
         let believed = |d: &&DiskInfo| !d.draining && d.is_trusted() && answers(d);
+
         topology
             .disks
             .values()
@@ -102,6 +108,7 @@ impl Service {
         if topology.pools.values().any(|t| t.pool.name == *name) {
             return Ok(());
         }
+
         let there: usize = topology
             .pools
             .values()
@@ -111,6 +118,7 @@ impl Service {
         if wanted <= MAX_ROWS_BYTES {
             return Ok(());
         }
+
         let reason = format!(
             "the replica sets of all pools would take {wanted} bytes in the cluster map, but the limit is \
              {MAX_ROWS_BYTES}"

@@ -18,12 +18,15 @@ use super::caller::Caller;
 use super::{Service, query_failed, store_failed};
 
 impl Service {
+    /// Builds the reply to `GetTopology`. It includes the cluster map only if that is newer than
+    /// version `known`.
     pub(super) fn topology(&self, known: u64) -> TopologyReply {
         let topology = self.state.topology();
         // Only the leader tracks unresponsive nodes. Other members send `None`, and the caller keeps its own
         // list.
         let leads = self.must_lead().is_ok();
         let suspects = leads.then(|| self.liveness.silent_nodes(&topology, Instant::now()));
+
         let news = topology.version > known;
         let topology = news.then(|| self.state.encoded_map());
         TopologyReply {
@@ -38,6 +41,7 @@ impl Service {
         let held = self.state.held_bytes();
         let silent = self.liveness.silent(&topology, Instant::now());
         let (tally, challenges) = self.liveness.challenges();
+
         let disks = topology.disks.values().map(|disk| DiskHolding {
             node: disk.node.clone(),
             key: disk.public_key,
@@ -71,6 +75,7 @@ impl Service {
         ) {
             self.must_lead()?;
         }
+
         let planned = match query {
             Query::Drain(place) => Some(QueryReply::Drain(self.drain_view(place).await?)),
             Query::DryRun(operation) => {
@@ -89,14 +94,18 @@ impl Service {
         if let Some(reply) = planned {
             return Ok(Response::Read(reply));
         }
+
         if matches!(query, Query::MovePlan(_, cursor) | Query::RulePlan(_, _, cursor) if cursor.0.is_empty())
         {
-            // The ages are measured by the state's clock, which is up to a minute behind in an idle cluster.
+            // Advance the state's clock first. It determines the objects' ages, and lags by up to a
+            // minute in an idle cluster.
             self.proposer.propose(None, Command::Tick).await?;
         }
+
         if linearizable {
             self.reads.wait().await?;
         }
+
         let silent = match query {
             // Only these queries depend on which nodes are unresponsive, which only the leader knows.
             Query::Chunk(_) | Query::Grades(_) | Query::Groups { .. } => {
@@ -104,6 +113,7 @@ impl Service {
             }
             _ => UnavailableDisks::new(),
         };
+
         // These queries scan placement groups or objects, so keep them off the async worker threads.
         let answered = match query {
             Query::Grades(_) | Query::Groups { .. } | Query::MovePlan(..) | Query::RulePlan(..) => {
@@ -124,6 +134,7 @@ impl Service {
         self.must_lead()?;
         self.reads.wait().await?;
         let mut upkeep = self.status.upkeep().map_err(|e| store_failed(&e))?;
+
         let role = caller.peer.role;
         if role == Role::Viewer {
             upkeep = upkeep.for_viewers();
@@ -138,6 +149,7 @@ impl Service {
             upkeep.stalled.retain(|(bucket, _)| may_see(bucket));
             upkeep.mirrors.retain(|mirror| may_see(&mirror.bucket));
         }
+
         Ok(Response::Read(QueryReply::Upkeep(upkeep)))
     }
 
@@ -163,6 +175,7 @@ impl Service {
         } else {
             status.links.latest()
         };
+
         let walking =
             move || status.stop_view(nodes.into_iter().collect(), &network, Instant::now());
         wmall_tasks::blocking(walking)
@@ -194,6 +207,7 @@ impl Service {
             }
             Err(error) => Err(error),
         };
+
         let sent = match file {
             Ok(file) => file.send(&mut replier).await,
             Err(error) => Err(error),

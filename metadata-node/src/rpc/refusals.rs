@@ -23,9 +23,11 @@ impl Refusals {
             .pop_front_if(|(_, at)| now.saturating_duration_since(*at) >= AUDIT_INTERVAL)
             .is_some()
         {}
+
         if noted.len() >= MOST || noted.iter().any(|(known, _)| known == by) {
             return false;
         }
+
         noted.push_back((by.clone(), now));
         true
     }
@@ -48,10 +50,12 @@ mod tests {
             };
             refusals.admit(&by, begun + Duration::from_secs(second))
         };
+
         let noted: Vec<bool> = [0, 1, 59, 60]
             .map(|second| admit("mallory".into(), second))
             .to_vec();
         assert_eq!(noted, [true, false, false, true]);
+
         let others = (0..20).filter(|n| admit(format!("other-{n}"), 61)).count();
         assert_eq!(others, MOST - 1);
         assert!(admit("late".into(), 121));

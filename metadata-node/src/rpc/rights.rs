@@ -1,4 +1,5 @@
-//! Decides which requests a bucket's rights allow to a gateway's caller who lacks the scope.
+//! Checks a bucket's rights, which can allow a request from a gateway's caller who lacks the
+//! required scope.
 
 use wmall_proto::rpc::{CommitRequest, MetadataRequest, NameCommand, Query};
 use wmall_proto::sharing::Permission;
@@ -8,9 +9,9 @@ use wmall_proto::{BucketName, RpcError};
 use super::caller::{Caller, Via};
 use super::{Service, query_failed, store_failed};
 
-/// What a right must allow.
+/// The permission that a bucket right must grant to allow a request.
 enum Wanted<'a> {
-    /// Anything: the request only shows how to use the bucket.
+    /// Any permission. The request reads only the settings needed to use the bucket.
     Anything,
     /// A permission on some name.
     Somewhere(Permission),
@@ -18,6 +19,7 @@ enum Wanted<'a> {
     On(Permission, &'a str),
 }
 
+/// Requires `by_id` if the request names a specific version, and `latest` otherwise.
 fn on_version(
     version: &VersionRef,
     latest: Permission,
@@ -69,6 +71,8 @@ fn wanted_by_query(query: &Query) -> Option<(&BucketName, Wanted<'_>)> {
     })
 }
 
+/// Returns the request's bucket and the right that it needs, or `None` if no right can allow the
+/// request.
 fn wanted_by(request: &MetadataRequest) -> Option<(&BucketName, Wanted<'_>)> {
     match request {
         MetadataRequest::Read { query, .. } => wanted_by_query(query),
@@ -109,7 +113,8 @@ fn wanted_by(request: &MetadataRequest) -> Option<(&BucketName, Wanted<'_>)> {
 }
 
 impl Service {
-    /// Fails with `NotFound` if the request's bucket does not exist, as S3 does.
+    /// Returns whether the bucket's rights allow the request. Fails with `NotFound` if the bucket
+    /// does not exist, as S3 does.
     pub(super) fn has_right(
         &self,
         caller: &Caller,
@@ -118,11 +123,15 @@ impl Service {
         let Some((bucket, wanted)) = wanted_by(request) else {
             return Ok(false);
         };
+
+        // Called only to fail if the bucket does not exist.
         self.state.is_public(bucket).map_err(query_failed)?;
         let mut rights = self
             .state
             .rights(bucket, caller.key_user())
             .map_err(|e| store_failed(&e))?;
+
+        // An access key's limits also restrict the rights that were granted to its user.
         if let Via::Key(id, _) = &caller.via {
             let limits = self.state.key_limits(id).map_err(|e| store_failed(&e))?;
             for right in rights
@@ -136,6 +145,7 @@ impl Service {
                 });
             }
         }
+
         Ok(rights.iter().any(|right| match wanted {
             Wanted::Anything => !right.permissions.is_empty(),
             Wanted::Somewhere(permission) => right.permissions.contains(&permission),

@@ -34,6 +34,7 @@ impl Memory {
         if let Some(key) = self.keys.get(&public_key) {
             return Ok(*key);
         }
+
         let bad = |_| RpcError::new(ErrorCode::BadReceipt, "the disk's public key is malformed");
         let key = VerificationKey::try_from(public_key).map_err(bad)?;
         self.keys.insert(public_key, key);
@@ -72,6 +73,7 @@ impl SignatureCache {
             }
             memory.key(public_key)?
         };
+
         if !signed.1.verify(&key) {
             let reason = format!(
                 "{}: the receipt's signature is invalid",
@@ -79,6 +81,7 @@ impl SignatureCache {
             );
             return Err(RpcError::new(ErrorCode::BadReceipt, reason));
         }
+
         self.memory().remember(signed);
         Ok(())
     }
@@ -114,11 +117,13 @@ mod tests {
         let other = SigningKey::from([8; 32]);
         let public: PublicKey = VerificationKey::from(&key).into();
         let cache = SignatureCache::default();
+
         let batch = sign_together(&[receipt(1), receipt(2)], &CLUSTER, &key);
         for signed in &batch {
             cache.verify(&CLUSTER, signed, public).unwrap();
         }
         assert_eq!(cache.memory().good.len(), 1, "one signature for both");
+
         let refused = |signed: &SignedReceipt, cluster, key| {
             let verdict = cache.verify(&cluster, signed, key).map_err(|e| e.code);
             assert_eq!(verdict, Err(ErrorCode::BadReceipt));
@@ -133,6 +138,7 @@ mod tests {
             CLUSTER,
             public,
         );
+
         let of_another = Receipt {
             disk: DiskId(4),
             ..receipt(1)
@@ -145,6 +151,7 @@ mod tests {
             CLUSTER,
             public,
         );
+
         let mut signature = batch[0].clone();
         signature.signature.signature[40] ^= 1;
         refused(&signature, CLUSTER, public);
@@ -155,11 +162,13 @@ mod tests {
         let key = SigningKey::from([7; 32]);
         let public: PublicKey = VerificationKey::from(&key).into();
         let mut memory = Memory::default();
+
         for n in 0..REMEMBERED as u32 + 10 {
             let signed = receipt(n).sign(&CLUSTER, &key).signed_root(&CLUSTER);
             memory.remember((public, signed));
             memory.remember((public, signed));
         }
+
         assert_eq!(
             (memory.good.len(), memory.order.len()),
             (REMEMBERED, REMEMBERED)

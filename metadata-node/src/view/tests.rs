@@ -37,6 +37,7 @@ fn entry(index: u64) -> (LogId<u64>, Bytes) {
             command,
         }
     };
+
     let batch = Batch {
         now_ms: index,
         items: (0..100).map(item).collect(),
@@ -100,6 +101,7 @@ impl Expected {
         if suspect {
             fs::write(image.path().join("view.suspect"), b"").unwrap();
         }
+
         let (log, snapshots) = open_parts(image.path());
         let state = open(image.path(), &log, &snapshots).unwrap_or_else(|e| panic!("{step}: {e}"));
         assert_eq!(
@@ -107,6 +109,7 @@ impl Expected {
             Some(index),
             "{step}"
         );
+
         let expected = if index == OWN {
             &self.before
         } else {
@@ -116,6 +119,7 @@ impl Expected {
             pairs(&state) == *expected,
             "{step}: neither that of the snapshot nor of before"
         );
+
         let left = fs::read_dir(image.path().join("snapshots")).unwrap();
         let left = left.filter(|file| {
             file.as_ref()
@@ -132,6 +136,7 @@ impl Expected {
 async fn a_crash_at_each_step_of_an_install_restarts() {
     let leader = tempfile::tempdir().unwrap();
     let member = tempfile::tempdir().unwrap();
+
     // Create the leader's snapshot.
     let (log, snapshots) = open_parts(leader.path());
     let state = open(leader.path(), &log, &snapshots).unwrap();
@@ -139,6 +144,7 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     let (meta, _) = snapshots.save(&state).unwrap();
     let sent = fs::read(snapshots.folder().join(&meta.snapshot_id)).unwrap();
     let after = pairs(&state);
+
     // Create the lagging member.
     let folder = member.path();
     let (mut log, snapshots) = open_parts(folder);
@@ -162,9 +168,11 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
 
     fs::write(snapshots.receiving(), &sent[..sent.len() / 2]).unwrap();
     expected.check("half of it is received", folder, false, OWN);
+
     fs::write(snapshots.receiving(), &sent).unwrap();
     fs::write(snapshots.folder().join("accepting.new"), &sent).unwrap();
     expected.check("it is copied and has no name", folder, false, OWN);
+
     let path = snapshots
         .accept(&mut File::open(snapshots.receiving()).unwrap())
         .unwrap();
@@ -183,6 +191,7 @@ async fn a_crash_at_each_step_of_an_install_restarts() {
     assert!(count > 2500, "{count} pairs");
     expected.check("it is loaded", folder, false, INSTALLED);
     expected.check("it is being swapped in", folder, true, INSTALLED);
+
     log.purge(entry(INSTALLED).0).await.unwrap();
     expected.check("the log is purged", folder, false, INSTALLED);
     expected.check(
@@ -215,12 +224,15 @@ async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
     apply(&state, INSTALLED);
     let (meta, _) = snapshots.save(&state).unwrap();
     let sent = snapshots.folder().join(&meta.snapshot_id);
+
     let (mut log, snapshots) = open_parts(member.path());
     let own = open(member.path(), &log, &snapshots).unwrap();
     apply(&own, OWN);
     own.flush();
+
     snapshots.accept(&mut File::open(sent).unwrap()).unwrap();
     log.purge(entry(INSTALLED).0).await.unwrap();
+
     let expected = Expected {
         before: pairs(&own),
         after: pairs(&state),
@@ -240,9 +252,11 @@ fn the_commit_feed_survives_a_restart_and_stays_out_of_snapshots() {
     let state = open(directory.path(), &log, &snapshots).unwrap();
     apply(&state, OWN);
     assert!(pairs(&state).keys().all(|key| key[0] != 0));
+
     let (epoch, _) = state.feed((0, 0), &[]);
     state.flush();
     drop(state);
+
     let (_, page) = open(directory.path(), &log, &snapshots)
         .unwrap()
         .feed((epoch, OWN - 1), &[]);

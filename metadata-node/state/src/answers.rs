@@ -27,8 +27,8 @@ const OPERATOR_RESERVE_DIVISOR: usize = 8;
 const MIN_CACHE_AGE_MS: u64 = 15_000;
 /// Estimated memory overhead per cached response, in bytes: key, map nodes and allocation.
 const OVERHEAD: usize = 96;
-/// What a cached error counts against the budget, whatever its length. Members decide by the budget, so it must
-/// not depend on the wording of a message, which differs between releases.
+/// The fixed cost of a cached error, in bytes. All members must agree on whether the cache is full,
+/// so the cost cannot depend on a message's wording, which differs between releases.
 const ERROR_BYTES: usize = 1024;
 
 /// Stored form of the encoded responses of one Raft entry.
@@ -41,7 +41,7 @@ struct Kept {
 }
 
 impl Kept {
-    /// Returns what the response counts against the budget at a feature level.
+    /// Returns the bytes charged to the budget for this response at feature level `level`.
     fn cost(&self, level: u32) -> usize {
         // The first byte is the variant of the encoded `Result`.
         let is_error = self.answer.first() == Some(&1);
@@ -59,8 +59,9 @@ pub(crate) struct Answers {
     by_request: BTreeMap<RequestId, Kept>,
     /// Number of responses still cached, by Raft index.
     pages: BTreeMap<u64, usize>,
-    /// The total cost below feature level [`FIXED_ERROR_COST`], and from that level on.
+    /// Total cost of the responses under the rules below feature level [`FIXED_ERROR_COST`].
     legacy_bytes: usize,
+    /// Total cost of the responses under the current rules.
     bytes: usize,
     max_bytes: usize,
     spared_ms: u64,
@@ -90,6 +91,7 @@ impl Answers {
             index,
             answer: answer.into(),
         };
+
         self.legacy_bytes += kept.cost(0);
         self.bytes += kept.cost(FIXED_ERROR_COST);
         *self.pages.entry(index).or_insert(0) += 1;
@@ -129,9 +131,11 @@ impl Answers {
         } else {
             0
         };
+
         if self.used(level) <= self.max_bytes + reserve {
             return Ok(());
         }
+
         let reason = format!(
             "the cache of responses to recent requests is full ({} bytes)",
             self.used(level)
@@ -147,6 +151,7 @@ impl Answers {
             .used(level)
             .checked_sub(self.max_bytes)
             .filter(|over| *over > 0)?;
+
         for (request, kept) in &self.by_request {
             over = over.saturating_sub(kept.cost(level));
             if over == 0 {
@@ -156,14 +161,17 @@ impl Answers {
         None
     }
 
+    /// Updates the totals for a removed response. Returns its Raft index if its page is now empty.
     fn account_eviction(&mut self, kept: &Kept) -> Option<u64> {
         self.legacy_bytes -= kept.cost(0);
         self.bytes -= kept.cost(FIXED_ERROR_COST);
+
         let left = self.pages.get_mut(&kept.index)?;
         *left -= 1;
         if *left > 0 {
             return None;
         }
+
         self.pages.remove(&kept.index);
         Some(kept.index)
     }
@@ -205,6 +213,7 @@ pub(crate) fn check_request_age(
                  a new request",
         ));
     }
+
     // In a new cluster or after a restore, the cluster clock has not been set yet.
     if !clock.may_jump && born_ms > clock.now_ms.saturating_add(REQUEST_SKEW_MS) {
         let reason = format!(
@@ -216,5 +225,6 @@ pub(crate) fn check_request_age(
             "timestamp requests with the cluster clock, which is returned with the cluster map",
         ));
     }
+
     Ok(())
 }

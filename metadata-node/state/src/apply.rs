@@ -43,6 +43,7 @@ impl State {
             context.index = log_id.index;
             outputs.push(context.apply_entry(log_id, entry)?);
         }
+
         let clock = context.derived.counters.clock;
         let mut changes = context.finish();
         derived.feed.save(&mut changes);
@@ -66,6 +67,7 @@ impl<'a> Context<'a> {
                     self.record_holder(Role::Metadata, &name)?;
                 }
                 self.txn.keep();
+
                 self.derived.applied.membership = StoredMembership {
                     log_id: Some(log_id),
                     membership: new,
@@ -77,14 +79,18 @@ impl<'a> Context<'a> {
             }
             Entry::Commands(bytes) => answers = self.apply_batch(&bytes)?,
         }
+
         self.derived.applied.log_id = Some(log_id);
         let items = std::mem::take(&mut self.feed);
         self.derived.feed.push(self.index, items);
         Ok(codec::encode(&answers).into())
     }
 
+    /// Applies a batch's commands in order and returns their encoded responses. A retried request
+    /// gets its cached response, and does not run again.
     fn apply_batch(&mut self, bytes: &[u8]) -> Result<Vec<Vec<u8>>, StoreError> {
         let batch: Batch = crate::txn::decode(bytes)?;
+
         // The clock never goes back, even if a previous leader proposed an earlier time.
         let clock = &mut self.derived.counters.clock;
         let before_ms = clock.now_ms;
@@ -96,8 +102,10 @@ impl<'a> Context<'a> {
         let clock = *clock;
         self.now_ms = clock.now_ms;
         self.wall_ms = None;
+
         self.forget_answers(kept_from(clock.now_ms));
         self.evict_over_budget();
+
         let mut answers = Vec::with_capacity(batch.items.len());
         let mut kept = AnswerPage::new();
         for (step, item) in batch.items.into_iter().enumerate() {
@@ -107,6 +115,7 @@ impl<'a> Context<'a> {
                     answers.push(before.to_vec());
                     continue;
                 }
+
                 let from_ms = self.derived.counters.answers_from_ms;
                 let of_operator = item.by.as_ref().is_some_and(|by| by.role == Role::Admin);
                 let level = self.derived.counters.feature_level;
@@ -118,6 +127,7 @@ impl<'a> Context<'a> {
                     continue;
                 }
             }
+
             let act = item.by.as_ref().and_then(|_| audit_text(&item.command));
             let answer: Result<Response, RpcError> = match self.execute(item.command) {
                 Ok(response) => {
@@ -132,6 +142,7 @@ impl<'a> Context<'a> {
                     }
                 }
             };
+
             if let Some(act) = act {
                 let act = match &answer {
                     Ok(Response::Revoked(actor)) => format!("node revoke {actor}"),
@@ -143,6 +154,7 @@ impl<'a> Context<'a> {
                 self.append_audit_record(item.by, act, answer.as_ref().err().map(|e| e.code));
                 self.txn.keep();
             }
+
             // Transient errors are not cached: the command changed nothing, so a retry can run it again.
             let passing = answer.as_ref().is_err_and(|e| e.code.is_transient());
             let answer = codec::encode(&answer);
@@ -152,6 +164,7 @@ impl<'a> Context<'a> {
             }
             answers.push(answer);
         }
+
         self.flush_expiry_events(before_ms)?;
         if !kept.is_empty() {
             self.txn.put(keys::answers(self.index), &kept);
@@ -183,14 +196,16 @@ impl<'a> Context<'a> {
     }
 
     fn execute(&mut self, command: Command) -> Outcome {
-        // `SetPublic` is absent, because a bucket's administrator could then keep voiding everyone's grants. Only
-        // gateways read public buckets, and they repeat the check themselves.
+        // Commands that can withdraw access invalidate all read grants. `SetPublic` is excluded, so
+        // that a bucket's administrator cannot keep invalidating everyone's grants. That is safe:
+        // only gateways read public buckets, and they repeat the check themselves.
         if matches!(
             command,
             Command::SetScopes(_) | Command::Revoke { .. } | Command::RemoveKey(_)
         ) {
             self.void_grants()?;
         }
+
         match command {
             Command::SetGrants(is_enforced) => self.set_grants(is_enforced),
             Command::Upkeep(command) => self.upkeep(command),

@@ -35,6 +35,7 @@ impl Context<'_> {
             refused,
             before: counters.last_act,
         };
+
         counters.last_act = line.hash();
         self.txn.put(keys::act(line.number), &line);
     }
@@ -52,6 +53,7 @@ fn format_bucket_rules(
     let mut add = |option: &str, value: Option<String>| {
         words.extend(value.map(|value| format!(" --{option} {value}")));
     };
+
     add("retain", retention_ms.map(|ms| format!("{ms}ms")));
     add("undelete", undelete_ms.map(|ms| format!("{ms}ms")));
     add("max-objects", max_objects.map(quota));
@@ -105,6 +107,7 @@ fn upkeep(command: &UpkeepCommand) -> Option<String> {
             objects.prefix, objects.older_than_ms
         )
     };
+
     Some(match command {
         UpkeepCommand::StartMove(request, _) => format!(
             "bucket move {} --pool {} {}",
@@ -132,6 +135,7 @@ fn upkeep(command: &UpkeepCommand) -> Option<String> {
 fn setting(setting: &Setting) -> String {
     const MAX_CHARACTERS: usize = 2048;
     let verb = |is_set| if is_set { "set" } else { "remove" };
+
     let text = match setting {
         Setting::Versioning(Versioning::Locking(Some(default))) => {
             let mode = default.mode.as_str();
@@ -159,6 +163,7 @@ fn setting(setting: &Setting) -> String {
             Vec::from_iter(rules.iter().map(|rule| &rule.id))
         ),
     };
+
     text.chars().take(MAX_CHARACTERS).collect()
 }
 

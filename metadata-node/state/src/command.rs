@@ -483,7 +483,7 @@ pub enum Command {
     Upkeep(UpkeepCommand),
     /// Saves the position of a job that moves objects or, with `None`, completes the job.
     AdvanceMove(u64, Option<Cursor>),
-    /// Removes those of these objects that a lifecycle rule expires.
+    /// Removes each listed item if a lifecycle rule expires it.
     ExpireObjects(BucketName, Vec<(ObjectName, Item)>),
     /// Like `CreateKey`, for a key that signs with an imported secret.
     ImportKey(AccessKey, Secret, ImportedKey),
@@ -496,8 +496,8 @@ pub enum Command {
     ),
     /// Changes a setting of a bucket.
     Configure(BucketName, Setting),
-    /// Tells the later commands of its entry the real time, while the cluster clock lags.
-    /// Internal and unstable.
+    /// Supplies wall-clock time to the later commands of the same entry, while the cluster clock
+    /// lags. Internal and unstable.
     #[doc(hidden)]
     WallClock(u64),
     /// Adds a record to the history of usage.
@@ -506,7 +506,7 @@ pub enum Command {
     RecordHistory(wmall_proto::insight::UsageRecord),
 }
 
-/// Something under a name that lifecycle rules act on.
+/// The object, version or upload under a name that a lifecycle rule acts on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum Item {
     /// The current object.
@@ -535,6 +535,7 @@ impl PromisedChunk {
                 incarnation: r.incarnation,
             })
             .collect();
+
         Self {
             id,
             length,
@@ -616,6 +617,7 @@ impl Command {
     pub fn from_commit(owner: Actor, commit: CommitRequest) -> Self {
         let strip =
             |chunks: Vec<ChunkCommit>| chunks.into_iter().map(PromisedChunk::from_commit).collect();
+
         match commit {
             CommitRequest::Part {
                 upload,

@@ -43,12 +43,14 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     let mut log = open();
     assert!(log.is_pristine());
+
     log.save_vote(&Vote::new(3, 1)).await.unwrap();
     append(&mut log, (1..=6).map(|i| entry(1, i, 100)).collect()).await;
     log.truncate(entry(1, 5, 0).log_id).await.unwrap();
     append(&mut log, vec![entry(2, 5, 10)]).await;
     log.purge(entry(1, 2, 0).log_id).await.unwrap();
     drop(log);
+
     let mut log = open();
     assert!(!log.is_pristine());
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new(3, 1)));
@@ -69,6 +71,7 @@ async fn what_is_committed_is_known_after_a_restart() {
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     let mut log = open();
     assert_eq!(log.read_committed().await.unwrap(), None);
+
     append(&mut log, (1..=4).map(|i| entry(1, i, 100)).collect()).await;
     let [third, fourth, fifth] = [3, 4, 5].map(|i| entry(1, i, 0).log_id);
     for (noted, believed) in [(third, Some(third)), (fifth, None), (fourth, Some(fourth))] {
@@ -77,9 +80,11 @@ async fn what_is_committed_is_known_after_a_restart() {
         log = open();
         assert_eq!(log.read_committed().await.unwrap(), believed);
     }
+
     log.truncate(fourth).await.unwrap();
     append(&mut log, vec![entry(2, 4, 10)]).await;
     assert_eq!(log.read_committed().await.unwrap(), None);
+
     std::fs::write(folder.path().join("committed"), [7; 28]).unwrap();
     assert_eq!(open().read_committed().await.unwrap(), None);
 }
@@ -92,9 +97,11 @@ async fn a_retired_segment_takes_no_vote_with_it() {
     for i in 1..=20 {
         append(&mut log, vec![entry(1, i, 8 << 20)]).await;
     }
+
     log.purge(entry(1, 19, 0).log_id).await.unwrap();
     assert!(log.journal.segments()[0] > 0, "the first segments are gone");
     drop(log);
+
     let mut log = LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new(7, 1)));
     assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 1);
@@ -111,6 +118,7 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
     for i in 1..=40 {
         append(&mut log, vec![entry(1, i, 20 + (i as usize * 37) % 200)]).await;
     }
+
     // The journal writes the last batch's sync marker after a short idle period.
     let path = folder.path().join("0000000000.seg");
     // Ignore the end of the segment, which holds a copy of its header.
@@ -131,16 +139,19 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
         tokio::task::yield_now().await;
     };
     drop(log);
+
     let restore = |bytes: &[u8]| {
         use std::os::unix::fs::FileExt;
         let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
         file.write_all_at(bytes, 0).unwrap();
     };
+
     let mut log = open().unwrap();
     let whole = log.try_get_log_entries(..).await.unwrap();
     let vote = log.read_vote().await.unwrap();
     assert_eq!(whole.len(), 40);
     drop(log);
+
     let mut refused = 0;
     for flip in 0..1000usize {
         let mut rotten = content.clone();
@@ -148,6 +159,7 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
         let at = flip * 7919 % length;
         rotten[at] ^= 1 << (flip % 8);
         restore(&rotten);
+
         match open() {
             Ok(mut log) => {
                 assert_eq!(
@@ -161,6 +173,7 @@ async fn a_flipped_byte_is_refused_or_of_no_consequence() {
             Err(error) => panic!("flip at {at}: {error}"),
         }
     }
+
     restore(&content);
     open().unwrap();
     assert!(
@@ -226,6 +239,7 @@ async fn history(disk: &SimDisk) -> (Told, Told) {
     let Ok(mut log) = open_simulated(disk) else {
         return (told.clone(), told);
     };
+
     for step in steps() {
         let mut next = told.clone();
         let done = match step {
@@ -252,11 +266,13 @@ async fn history(disk: &SimDisk) -> (Told, Told) {
                 log.purge(last).await.is_ok()
             }
         };
+
         if !done {
             return (told, next);
         }
         told = next;
     }
+
     (told.clone(), told)
 }
 
@@ -282,6 +298,7 @@ fn check(told: &Told, next: &Told, there: &Told, context: &str) {
         "{context}: {:?}",
         there.purged
     );
+
     for (index, entry) in &told.entries {
         match there.entries.get(index) {
             Some(found) => assert!(
@@ -294,6 +311,7 @@ fn check(told: &Told, next: &Told, there: &Told, context: &str) {
             ),
         }
     }
+
     let known = |(index, entry): (&u64, &Entry)| {
         told.entries.get(index) == Some(entry) || next.entries.get(index) == Some(entry)
     };
@@ -302,6 +320,7 @@ fn check(told: &Told, next: &Told, there: &Told, context: &str) {
         "{context}: {:?}",
         there.entries.keys()
     );
+
     let indices: Vec<u64> = there.entries.keys().copied().collect();
     assert!(
         indices.windows(2).all(|w| w[0] + 1 == w[1]),
@@ -325,16 +344,19 @@ async fn a_power_cut_at_any_operation_breaks_no_promise_of_raft() {
         open_simulated(&whole).unwrap().journal.segments()[0] > 0,
         "segments are retired"
     );
+
     for at in 1..=whole.operations() + 2 {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
             disk.fail_at(at, Fault::PowerCut);
             let (told, next) = history(&disk).await;
+
             let after = disk.crash(how, at);
             let context = format!("power cut at {at}, {how:?}");
             let mut log = open_simulated(&after).unwrap_or_else(|e| panic!("{context}: {e}"));
             let there = found(&mut log).await;
             check(&told, &next, &there, &context);
+
             drop(log);
             assert_eq!(
                 found(&mut open_simulated(&after).unwrap()).await,
@@ -355,23 +377,26 @@ async fn failed_sync_stops_writes_and_unsynced_data_is_not_trusted() {
         let disk = SimDisk::new();
         disk.fail_at(at, Fault::IoError);
         let (told, next) = history(&disk).await;
+
         let after = disk.killed();
         let mut log = open_simulated(&after).unwrap_or_else(|e| panic!("error at {at}: {e}"));
         let there = found(&mut log).await;
         check(&told, &next, &there, &format!("error at {at}"));
+
         drop(log);
         let later = found(&mut open_simulated(&after.crash(Crash::Drop, at)).unwrap()).await;
         assert_eq!(later, there, "error at {at}: believed and gone");
     }
 }
 
-/// Otherwise openraft would resume the leader's old term, and reads could be served from a lagging state
-/// database.
+/// A restarted leader must win a new election. Otherwise openraft would resume the old term, and
+/// reads could be served from a lagging state database.
 #[tokio::test]
 async fn a_leader_that_restarts_does_not_lead() {
     let folder = tempfile::tempdir().unwrap();
     let open = |id| LogStore::open(folder.path(), [1; 16], id, "test").unwrap();
     open(1).save_vote(&Vote::new_committed(5, 1)).await.unwrap();
+
     assert_eq!(
         open(1).read_vote().await.unwrap(),
         Some(Vote::new(5, 1)),
@@ -392,11 +417,13 @@ async fn a_log_takes_no_entry_over_a_gap() {
         .unwrap()
         .purge_behind(seen);
     append(&mut log, (5..=6).map(|i| entry(1, i, 10)).collect()).await;
+
     use openraft::storage::RaftLogStorageExt;
     for at in [4, 6, 8] {
         let refused = log.blocking_append(vec![entry(1, at, 10)]).await;
         assert!(refused.is_err(), "entry {at} behind entry 6");
     }
+
     append(&mut log, vec![entry(1, 7, 10)]).await;
     assert_eq!(
         (log.last(), log.try_get_log_entries(..).await.unwrap().len()),
@@ -413,6 +440,7 @@ async fn a_log_is_purged_behind_a_snapshot_that_is_durable_and_not_before() {
     let open = || LogStore::open(folder.path(), [1; 16], 1, "test").unwrap();
     let mut log = open().purge_behind(seen);
     append(&mut log, (1..=9).map(|i| entry(1, i, 10)).collect()).await;
+
     let mut purging = log.clone();
     let purge = tokio::spawn(async move { purging.purge(entry(1, 8, 0).log_id).await.is_ok() });
     published.send_replace(Some(7));
@@ -425,9 +453,11 @@ async fn a_log_is_purged_behind_a_snapshot_that_is_durable_and_not_before() {
         None,
         "a kill here leaves all of the log"
     );
+
     published.send_replace(Some(8));
     assert!(purge.await.unwrap());
     assert_eq!(log.purged(), Some(entry(1, 8, 0).log_id));
+
     // If the state machine has failed, the purge fails instead of hanging.
     let mut purging = log.clone();
     let purge = tokio::spawn(async move { purging.purge(entry(1, 9, 0).log_id).await.is_ok() });

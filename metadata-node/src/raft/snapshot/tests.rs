@@ -30,6 +30,7 @@ fn apply(state: &State, index: u64) {
             command,
         }
     };
+
     let batch = Batch {
         now_ms: index,
         items: (0..USERS).map(item).collect(),
@@ -53,6 +54,7 @@ fn two_snapshots() -> (tempfile::TempDir, State, Meta, Meta) {
     let folder = tempfile::tempdir().unwrap();
     let state = State::open(Box::<MemoryStore>::default()).unwrap();
     let snapshots = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
+
     (1..=4).for_each(|index| apply(&state, index));
     let (first, _) = snapshots.save(&state).unwrap();
     (5..=8).for_each(|index| apply(&state, index));
@@ -66,11 +68,13 @@ fn truncated_snapshot_is_skipped() {
     let expected = pairs(&state);
     let path = folder.path().join(&second.snapshot_id);
     let whole = fs::read(&path).unwrap();
+
     // Simulate a truncated file under the final name, which the write order should rule out, and one under
     // the temporary name, which a crash can leave.
     for cut in (0..whole.len()).step_by(97).chain([whole.len() - 1]) {
         fs::write(&path, &whole[..cut]).unwrap();
         fs::write(folder.path().join("building.new"), &whole[..cut]).unwrap();
+
         let again = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
         let (meta, _) = again.newest().unwrap().unwrap();
         assert_eq!(
@@ -79,10 +83,12 @@ fn truncated_snapshot_is_skipped() {
         );
         assert!(!folder.path().join("building.new").exists());
     }
+
     fs::write(&path, &whole).unwrap();
     let again = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
     let (meta, newest) = again.newest().unwrap().unwrap();
     assert_eq!(meta.last_log_id, second.last_log_id);
+
     let restored = State::open(Box::new(MemoryStore::default())).unwrap();
     again.restore(&newest, &restored).unwrap();
     assert!(pairs(&restored) == expected);
@@ -95,14 +101,17 @@ fn a_flipped_byte_in_a_snapshot_is_never_believed() {
     let (folder, _, first, second) = two_snapshots();
     let path = folder.path().join(&second.snapshot_id);
     let mut content = fs::read(&path).unwrap();
+
     for flip in 0..1000 {
         let at = flip * 7919 % content.len();
         content[at] ^= 1 << (flip % 8);
         fs::write(&path, &content).unwrap();
+
         let again = SnapshotFolder::open(folder.path(), [7; 16]).unwrap();
         let (meta, _) = again.newest().unwrap().unwrap();
         assert_eq!(meta.last_log_id, first.last_log_id, "flip at {at}");
         assert!(SnapshotFolder::summary(&path).is_err(), "flip at {at}");
+
         content[at] ^= 1 << (flip % 8);
     }
 }
@@ -122,10 +131,12 @@ fn manual_applying_beside_a_dump_of_many_users() {
         apply(&state, index);
         begun.elapsed()
     };
+
     let begun = Instant::now();
     let entries = users / USERS;
     let mut alone: Vec<Duration> = (1..=entries).map(put).collect();
     println!("{} users in {:?}", entries * USERS, begun.elapsed());
+
     let snapshots = SnapshotFolder::open(&folder.path().join("snapshots"), [1; 16]).unwrap();
     let path = folder.path().join("dump");
     let index = AtomicU64::new(entries + 1);
@@ -141,6 +152,7 @@ fn manual_applying_beside_a_dump_of_many_users() {
         }
         (beside, dump.join().unwrap())
     });
+
     let told = |of: &mut Vec<Duration>| {
         of.sort_unstable();
         let p50 = of[of.len() / 2];
@@ -153,6 +165,7 @@ fn manual_applying_beside_a_dump_of_many_users() {
         beside.len(),
         told(&mut beside)
     );
+
     let copy = State::open(store("copy")).unwrap();
     let begun = Instant::now();
     snapshots.restore(&path, &copy).unwrap();

@@ -21,6 +21,7 @@ impl Context<'_> {
             let reason = format!("a key can have at most {MAX_SCOPES} scopes");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
+
         let has_scopes = self.txn.get::<User>(&keys::user(&key.user))?.is_some();
         if !has_scopes
             && self
@@ -36,6 +37,7 @@ impl Context<'_> {
                 .hint(hint)
                 .into());
         }
+
         if self
             .txn
             .get::<StoredKey>(&keys::access_key(&key.id))?
@@ -43,6 +45,7 @@ impl Context<'_> {
         {
             return Err(exists(format!("access key {}", key.id)).into());
         }
+
         if self
             .txn
             .first_under(&keys::access_keys_of(&key.user), MAX_KEYS_PER_USER)?
@@ -57,8 +60,9 @@ impl Context<'_> {
                 .hint("remove one with `wmall key rm`")
                 .into());
         }
+
         if !has_scopes {
-            // The user can then be revoked by name.
+            // Record the user as a client, so that it can be revoked by name.
             self.record_holder(wmall_proto::Role::Client, &key.user)?;
         }
         self.txn
@@ -72,13 +76,14 @@ impl Context<'_> {
             RpcError::not_found(format!("access key {id}")).hint("`wmall key ls` lists the keys")
         };
         let (key, _): StoredKey = self.txn.get(&keys::access_key(id))?.ok_or_else(missing)?;
+
         self.txn.remove(keys::access_key_of(&key.user, id));
         self.txn.remove(keys::access_key(id));
         self.txn.remove(keys::imported_key(id));
         Ok(Response::Done)
     }
 
-    /// Removes a user's keys, and the rights that they had.
+    /// Removes a user's access keys and bucket rights.
     pub(crate) fn remove_keys_of(&mut self, user: &NodeName) -> Result<(), Refusal> {
         for entry in self
             .txn
@@ -88,6 +93,7 @@ impl Context<'_> {
                 self.remove_key(&id)?;
             }
         }
+
         self.remove_rights_of(user)
     }
 }
@@ -102,6 +108,7 @@ impl State {
         if key.expires_ms.is_some_and(|at| at <= now_ms) || self.is_access_held()? {
             return Ok(None);
         }
+
         Ok(Some(KeyGrant {
             scopes: key.effective_scopes(&self.scopes(&key.user)?),
             user: key.user,
@@ -109,7 +116,7 @@ impl State {
         }))
     }
 
-    /// Returns the scopes that a key is limited to. An empty list is no limit.
+    /// Returns the scopes that a key is limited to. An empty list means no limit.
     pub fn key_limits(&self, id: &KeyId) -> Result<Vec<Scope>, StoreError> {
         let stored = self
             .store

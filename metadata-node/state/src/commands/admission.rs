@@ -46,6 +46,7 @@ impl TypicalWeights {
             *largest = (*largest).max(u64::from(disk.weight));
             *sum = *sum + u64::from(disk.weight);
         }
+
         let disk =
             usual(others.values().map(|(largest, _)| *largest)).unwrap_or(DEFAULT_DISK_WEIGHT);
         Self {
@@ -63,6 +64,7 @@ impl TypicalWeights {
             (node * NODE_FACTOR).saturating_sub(of_others)
         });
         let within = u64::from(asked) <= (self.disk * DISK_FACTOR).min(most);
+
         match present {
             // Lowering the weight attracts no data.
             Some(present) if asked <= present => (asked, false),
@@ -94,6 +96,7 @@ pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Top
     let zones: BTreeSet<&ZoneName> = of_others
         .filter_map(|d| Some(&topology.nodes.get(&d.node)?.zone))
         .collect();
+
     let before = zones.len();
     let per_zone = |width, zones| ZoneRule::new(width, zones).per_zone;
     let widths = topology
@@ -102,6 +105,7 @@ pub(crate) fn zone_changes_rows(node: &NodeName, zone: &ZoneName, topology: &Top
         .map(|table| table.pool.scheme.width());
     let mut changed =
         widths.filter(|&width| per_zone(width, before + 1) != per_zone(width, before));
+
     before > 0 && !zones.contains(zone) && changed.next().is_some()
 }
 
@@ -117,6 +121,7 @@ pub(crate) fn check_disks(
             "a node must register 1 to {MAX_DISKS_PER_NODE} disks"
         ));
     }
+
     let known: BTreeSet<&str> = of_node(topology, &registration.node)
         .map(|d| d.name.as_str())
         .collect();
@@ -124,6 +129,7 @@ pub(crate) fn check_disks(
     if named.len() < registration.disks.len() {
         return refused("two of the node's disks have the same name".into());
     }
+
     let new = named.difference(&known).count();
     let of_node = known.len() + new;
     let all = topology.disks.len() + new;
@@ -136,6 +142,7 @@ pub(crate) fn check_disks(
             e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`")
         });
     }
+
     if new > 0 && all > MAX_DISKS {
         return refused(format!(
             "the cluster would have {all} disks; the limit is {MAX_DISKS}"
@@ -144,6 +151,7 @@ pub(crate) fn check_disks(
             e.hint("remove disks that no longer exist with `wmall disk rm NODE/DISK`")
         });
     }
+
     Ok(())
 }
 
@@ -220,6 +228,7 @@ mod tests {
             (500, false),
             "an operator gave it more"
         );
+
         let first = TypicalWeights {
             disk: DEFAULT_DISK_WEIGHT,
             node: None,

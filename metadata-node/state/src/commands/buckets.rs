@@ -11,7 +11,7 @@ use crate::keys;
 
 /// Maximum number of noncurrent versions deleted per step of a bucket removal. Each may release a whole file.
 const VERSIONS_PER_STEP: usize = 256;
-/// More than the time for which clients cache a bucket's pool, in milliseconds.
+/// Upper bound on how long clients cache a bucket's pool, in milliseconds.
 const CACHED_MS: u64 = 60_000;
 
 impl Context<'_> {
@@ -25,6 +25,7 @@ impl Context<'_> {
             RpcError::not_found(format!("pool named {pool}"))
                 .hint("`wmall pool ls` lists the pools")
         })?;
+
         let created_ms = self.date_ms();
         let bucket = Bucket {
             name,
@@ -39,6 +40,7 @@ impl Context<'_> {
             made_at: (self.index << 16) | self.step,
             removing: false,
         };
+
         let key = keys::bucket(&bucket.name);
         match self.txn.get::<Bucket>(&key)? {
             Some(there) if there.removing => {
@@ -54,6 +56,7 @@ impl Context<'_> {
             Some(_) => return Err(exists(format!("a bucket named {}", bucket.name)).into()),
             None => {}
         }
+
         self.txn.put(key, &bucket);
         Ok(Response::Done)
     }
@@ -73,6 +76,7 @@ impl Context<'_> {
     /// Returns the bucket, or an error if it does not belong to `pool`.
     pub(crate) fn bucket_in(&self, name: &BucketName, pool: PoolId) -> Result<Bucket, Refusal> {
         let bucket = self.bucket(name)?;
+
         // An upload that began before the bucket moved can still commit.
         let is_previous = |(previous, left_ms): (PoolId, u64)| {
             previous == pool && left_ms + CACHED_MS >= self.derived.counters.fenced_before_ms
@@ -85,6 +89,7 @@ impl Context<'_> {
         {
             return Ok(bucket);
         }
+
         let reason = format!("bucket {name} belongs to another pool");
         Err(RpcError::new(ErrorCode::BadRequest, reason).into())
     }
@@ -101,6 +106,7 @@ impl Context<'_> {
                 format!("the retention period of bucket {name} can be extended but not shortened");
             return Err(RpcError::new(ErrorCode::Locked, reason).into());
         }
+
         rules.retention_ms = change.retention_ms.unwrap_or(rules.retention_ms);
         rules.undelete_ms = change.undelete_ms.unwrap_or(rules.undelete_ms);
         rules.max_objects = change.max_objects.unwrap_or(rules.max_objects);
@@ -119,6 +125,7 @@ impl Context<'_> {
         {
             return Err(super::settings::blocked(name));
         }
+
         if public {
             self.txn.put(keys::public(name), &())
         } else {
@@ -127,7 +134,8 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Stores a keyring, if the bucket still has the one that it `replaces`.
+    /// Stores a bucket's keyring if the current keyring has the hash `replaces`. With `None`, the
+    /// bucket must be empty and have no keyring.
     pub(crate) fn set_keyring(
         &mut self,
         name: &BucketName,
@@ -142,12 +150,14 @@ impl Context<'_> {
                 .hint("try again")
                 .into());
         }
+
         if replaces.is_none() && (bucket.objects > 0 || bucket.trash > 0) {
             let reason = format!("bucket {name} contains objects that are not encrypted");
             return Err(RpcError::new(ErrorCode::NotEmpty, reason)
                 .hint("create a bucket with `wmall bucket create --sealed`, and copy the objects into it")
                 .into());
         }
+
         self.txn.put(keys::keyring(name), &keyring.to_vec());
         Ok(Response::Done)
     }
@@ -162,6 +172,7 @@ impl Context<'_> {
                 .hint("list them with `wmall ls` and remove them with `wmall rm` first")
                 .into());
         }
+
         let versions = self.txn.bucket_history(name)?.versions;
         if versions > 0 {
             let reason = format!("bucket {name} still contains {versions} noncurrent versions");
@@ -171,6 +182,7 @@ impl Context<'_> {
                 ))
                 .into());
         }
+
         if bucket.trash > 0 && !purge {
             let reason = format!(
                 "bucket {name} still contains {} removed objects that can be restored",
@@ -182,10 +194,12 @@ impl Context<'_> {
                 ))
                 .into());
         }
+
         self.txn.remove(keys::public(name));
         self.remove_settings(name)?;
         self.end_upkeep(name)?;
         self.txn.remove(keys::keyring(name));
+
         self.txn
             .put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
         self.txn.put(
@@ -195,6 +209,7 @@ impl Context<'_> {
                 ..bucket
             },
         );
+
         self.drop_bucket(self.now_ms, name)?;
         Ok(Response::Done)
     }
@@ -208,6 +223,7 @@ impl Context<'_> {
         for (bucket, name, version) in versions.iter().filter_map(|key| keys::parse_trash(key)) {
             self.drop_version(&bucket, &name, version)?;
         }
+
         let markers = self
             .txn
             .first_under(&keys::histories(name), VERSIONS_PER_STEP)?;
@@ -217,6 +233,7 @@ impl Context<'_> {
                 self.txn.remove(keys::null_entry(name, &object));
             }
         }
+
         if versions.len().max(markers.len()) < VERSIONS_PER_STEP {
             self.txn.remove(keys::versioning(name));
             self.txn.remove(keys::bucket(name));

@@ -68,6 +68,7 @@ impl Context<'_> {
         annotation: Option<(Purpose, Attributes)>,
     ) -> Outcome {
         self.check_fence(&file.upload)?;
+
         // A move must not bring back a file that was deleted meanwhile.
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
         let pools_before = if is_move {
@@ -75,26 +76,30 @@ impl Context<'_> {
         } else {
             Vec::new()
         };
+
         let is_repair = matches!(annotation, Some((Purpose::Repair, _)));
         if is_repair {
             if !self.file(&file.id)?.0.record.pools.contains(&file.pool) {
                 return Err(RpcError::not_found(format!("file {} in that pool", file.id)).into());
             }
-            // The name has only served to authorise the caller.
+            // A repair changes no name; the name was needed only to authorise the caller.
             file.object = None;
         }
 
         let parts = self.staged_parts(&file)?;
         let root = check_manifest(&file, &parts, &chunks)?;
+
         // The pieces of a part committed in an earlier metadata incarnation may have been deleted since.
         let rows_from = self.derived.counters.rows_from;
         if let Some(part) = parts.iter().find(|part| part.rows_from != rows_from) {
             return Ok(Response::NeedChunks(vec![part.block]));
         }
+
         let judged = match self.validate_chunks(file.pool, &chunks, file.ack)? {
             CommitCheck::Good(judged) => judged,
             CommitCheck::Need(chunks) => return Ok(Response::NeedChunks(chunks)),
         };
+
         let lists: Vec<u64> = parts.iter().map(|part| part.list).collect();
         let rest: Vec<ChunkId> = chunks.iter().map(|chunk| chunk.id).collect();
         let shared = match annotation {
@@ -108,12 +113,14 @@ impl Context<'_> {
             let staged: u64 = parts.iter().filter(counts).map(StagedPart::bytes).sum();
             self.check_naming(place, &file, annotation.as_ref(), staged + shared)?;
         }
+
         for (number, part) in parts.iter().enumerate() {
             self.txn
                 .remove(keys::upload_part(&file.upload, file.pool, number as u32));
             self.forget_part(&file.upload, file.pool, number as u32)?;
             self.unstage(part)?;
         }
+
         let (new_file, tickets) = self.write_file(
             &file,
             root,
@@ -121,6 +128,7 @@ impl Context<'_> {
             judged,
             file.object.is_none() && !is_move && !is_repair,
         )?;
+
         if let Some((Purpose::Move { bucket, job }, _)) = annotation {
             self.complete_move(&file.id, &pools_before, file.pool, bucket, job)?;
         } else if let Some(place) = &file.object {
@@ -129,6 +137,7 @@ impl Context<'_> {
             }
             self.apply_naming(place, &file, annotation, shared)?;
         }
+
         Ok(Response::Committed(CommitOutcome {
             index: self.index,
             new_file,
@@ -168,6 +177,7 @@ impl Context<'_> {
             name,
             version,
         };
+
         Ok(match self.commit_file(file, chunks, Some(annotation))? {
             Response::Committed(commit) => {
                 Response::Version(Some(commit), self.set_properties(&written, properties)?)
@@ -176,7 +186,8 @@ impl Context<'_> {
         })
     }
 
-    /// Checks that the file may become the object or part. `staged` of its bytes are already charged to the quota.
+    /// Checks that the file may be stored at `place`, as an object or a multipart part. `staged` is
+    /// the number of its bytes already charged to the quota.
     fn check_naming(
         &self,
         place: &(BucketName, ObjectName),
@@ -196,12 +207,15 @@ impl Context<'_> {
             }
             Some((Purpose::Object | Purpose::Move { .. } | Purpose::Repair, _)) | None => {}
         }
+
         self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
         annotation.map_or(Ok(()), |(_, attributes)| {
             self.check_attributes(place, attributes)
         })
     }
 
+    /// Stores a committed file at `place`: as a multipart part, a mirror's copy or the current
+    /// object.
     fn apply_naming(
         &mut self,
         place: &(BucketName, ObjectName),
@@ -289,6 +303,7 @@ impl Context<'_> {
                 None => {}
             }
         }
+
         Ok(if need.is_empty() {
             CommitCheck::Good(judged)
         } else {
@@ -315,6 +330,7 @@ impl Context<'_> {
         if record.condemned.is_some() || record.length != chunk.length {
             return Ok(None);
         }
+
         let mut counted = Vec::with_capacity(row.slots.len());
         for slot in 0..row.slots.len() {
             // Until a move completes, its source counts for the chunks committed before the move started.
@@ -329,6 +345,7 @@ impl Context<'_> {
             let ticket: Option<Ticket> = self.txn.get(&keys::ticket(disk, pool, &chunk.id))?;
             counted.extend((ticket.is_none() && topology.trusts(disk)).then_some(disk));
         }
+
         let readable = counted.len() >= table.pool.scheme.needed();
         let missing = Vec::new();
         let held = Vec::new();
@@ -367,6 +384,7 @@ impl Context<'_> {
         let (group, row) = topology
             .row_of(pool, &chunk.id)
             .ok_or_else(|| RpcError::internal("the pool has no replica set for the chunk"))?;
+
         let promised = |slot: u8, disk: DiskId| {
             chunk.promises.iter().any(|p| {
                 p.slot == slot
@@ -382,6 +400,7 @@ impl Context<'_> {
         let (held, missing): (Vec<u8>, Vec<u8>) =
             (0..row.slots.len() as u8).partition(|&slot| stands(slot));
         self.check_digests((pool, table.pool.scheme), &chunk.id, &chunk.digests, &held)?;
+
         // An upload that started before a move has a receipt from the source. The source keeps its pieces
         // until the slot's new disk has them.
         let by_source = |slot: &u8| {
@@ -394,6 +413,7 @@ impl Context<'_> {
         let mut counted: Vec<DiskId> = counted
             .chain(missing.iter().filter_map(by_source))
             .collect();
+
         // If the move has completed, the receipt is from a disk that has left the replica set. That disk
         // still keeps the piece for this upload, and is made a source again so that the piece can be found.
         let mut former = Vec::new();
@@ -412,6 +432,7 @@ impl Context<'_> {
                     .get(&disk)
                     .is_some_and(|d| !nodes.contains(&d.node))
             };
+
             let had = chunk
                 .promises
                 .iter()
@@ -421,6 +442,7 @@ impl Context<'_> {
                 former.push((slot, had.disk));
             }
         }
+
         let rule = (table.pool.scheme, ack);
         let Promised {
             disks_needed,
@@ -437,6 +459,7 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::TooFewReceipts, reason).into());
         }
+
         let stored: Option<ChunkRecord> = self.txn.get(&keys::chunk(pool, &chunk.id))?;
         if stored.is_some_and(|record| record.length != chunk.length) {
             let reason = format!(
@@ -445,6 +468,7 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
         }
+
         // A digest without a receipt is only the client's claim, so it is not stored. The disk that rebuilds
         // the shard reports the digest later.
         let mut digests = chunk.digests.clone();
@@ -454,6 +478,7 @@ impl Context<'_> {
                 .into_iter()
                 .for_each(|d| *d = UNKNOWN_DIGEST);
         }
+
         let PromisedChunk {
             id: chunk, length, ..
         } = *chunk;
@@ -488,6 +513,7 @@ impl Context<'_> {
             .iter()
             .map(|slot| row.slots[usize::from(*slot)])
             .collect();
+
         Some(CheckedChunk {
             group,
             chunk,
@@ -517,11 +543,13 @@ impl Context<'_> {
         let new_in_pool = before
             .as_ref()
             .is_none_or(|b| !b.record.pools.contains(&file.pool));
+
         let mut tickets = 0;
         for chunk in judged {
             let places = if new_in_pool { chunk.places } else { 0 };
             tickets += self.write_chunk(file.pool, chunk, places)?;
         }
+
         let mut stored = match before {
             Some(before) => {
                 self.drop_duplicate_lists(&parts, file.pool, new_in_pool)?;
@@ -543,6 +571,7 @@ impl Context<'_> {
                 StoredFile { record, lists }
             }
         };
+
         if new_in_pool {
             stored.record.pools.push(file.pool);
         }
@@ -550,6 +579,7 @@ impl Context<'_> {
             self.cancel_pin_expiry(&file.id, &stored.record);
             stored.record.pin = Pin::Held;
         }
+
         self.txn.put(key, &stored);
         Ok((new_file, tickets))
     }
@@ -583,6 +613,7 @@ impl Context<'_> {
         let key = keys::chunk(pool, &judged.chunk);
         let stored: Option<ChunkRecord> = self.txn.get(&key)?;
         let mut tickets = 0;
+
         if stored.is_none() {
             let count = self.derived.groups.entry(judged.group).or_insert(0);
             *count += 1;
@@ -592,10 +623,12 @@ impl Context<'_> {
             let counters = self.derived.counters.pools.entry(pool).or_default();
             counters.chunks += 1;
             counters.bytes += u64::from(judged.length);
+
             if !judged.digests.is_empty() {
                 self.txn
                     .put(keys::digests(pool, &judged.chunk), &judged.digests);
             }
+
             for &(slot, disk) in &judged.former {
                 self.adopt_source(judged.group, slot, disk);
             }
@@ -617,6 +650,7 @@ impl Context<'_> {
                 }
             }
         }
+
         // A new receipt closes the ticket for a missed write. It does not close a ticket for a bad piece,
         // which may have been found after the receipt was issued; only the disk can. A new chunk has no
         // tickets to close.
@@ -629,6 +663,7 @@ impl Context<'_> {
                 self.close_ticket_of_slot(judged.group, &judged.chunk, slot)?;
             }
         }
+
         let mut record = stored.unwrap_or(ChunkRecord {
             length: judged.length,
             references: 0,
@@ -638,6 +673,7 @@ impl Context<'_> {
         self.clear_condemned(pool, &judged.chunk, &mut record);
         record.references = record.references.saturating_add(references);
         self.txn.put(key, &record);
+
         let chunk = PoolChunk {
             pool,
             chunk: judged.chunk,
@@ -662,10 +698,12 @@ fn check_manifest(
         Some((root, rest)) if has_blocks(file.size, file.chunk_size) => (rest, Some(root.id)),
         _ => (chunks, None),
     };
+
     let sums = parts.iter().map(StagedPart::sum).collect();
     let ids = rest.iter().map(|chunk| chunk.id).collect();
     let outline = Outline::verified(file.id, file.size, file.chunk_size, sums, ids)
         .map_err(|e| bad(e.to_string()))?;
+
     if let Some(i) = (0..rest.len()).find(|&i| outline.rest_length(i) != rest[i].length) {
         let wanted = outline.rest_length(i);
         let found = rest[i].length;
@@ -679,6 +717,7 @@ fn check_manifest(
             "the manifest blocks in the commit do not match the file".into(),
         ));
     }
+
     Ok(*outline.root())
 }
 
@@ -701,6 +740,7 @@ fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcE
             );
             return Err(RpcError::new(ErrorCode::BadRequest, reason));
         }
+
         let weight = |chunk: &PromisedChunk| {
             (
                 !chunk.promises.is_empty(),
@@ -713,5 +753,6 @@ fn distinct(chunks: &[PromisedChunk]) -> Result<Vec<(&PromisedChunk, u64)>, RpcE
             *best = chunk;
         }
     }
+
     Ok(all)
 }

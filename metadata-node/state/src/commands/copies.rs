@@ -1,4 +1,5 @@
-//! Stores a mirror's copies of versions and delete markers, each at the position of its origin.
+//! Stores a mirror's copies of versions and delete markers. A copy's *origin* dates its original,
+//! and determines its position in the name's history.
 //!
 //! A copy is dated like any write, so a writer cannot shorten a retention with an early origin.
 
@@ -32,8 +33,8 @@ impl Context<'_> {
         Ok(latest + 1)
     }
 
-    /// Checks that an origin is unused, and returns whether its copy replaces the current object.
-    /// A deleted version with the same `file` may come back.
+    /// Checks that no version uses `origin`, and returns whether the copy replaces the current
+    /// object. The origin of a deleted version may be reused for the same `file`.
     pub(super) fn check_origin(
         &self,
         bucket: &BucketName,
@@ -74,10 +75,11 @@ impl Context<'_> {
         {
             return Err(exists(format!("version {origin} of {bucket}/{name}")).into());
         }
+
         Ok(origin >= least)
     }
 
-    /// Checks the quotas for one more entry of a history, with `bytes` that are not charged yet.
+    /// Checks that the bucket's quotas allow one more history entry and `bytes` more bytes.
     pub(super) fn check_history_quota(
         &self,
         bucket: &BucketName,
@@ -121,7 +123,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Returns the key of the new version.
+    /// Inserts a copy into a name's history as version `origin`, and returns its key.
     fn insert_version(
         &mut self,
         bucket: &BucketName,
@@ -134,7 +136,8 @@ impl Context<'_> {
             self.make_noncurrent(bucket, name)?;
         }
 
-        // The new reference comes first, so that dropping a deleted twin does not release the file.
+        // Add the new reference first, so that dropping a deleted version of the same file does not
+        // release the file.
         self.change_references(&file.id, 1)?;
         self.drop_version(bucket, name, origin)?;
 
@@ -168,6 +171,7 @@ impl Context<'_> {
         }
     }
 
+    /// Inserts a mirror's copy of a delete marker as version `origin`.
     pub(super) fn copy_marker(
         &mut self,
         bucket: &BucketName,

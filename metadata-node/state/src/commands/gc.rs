@@ -28,6 +28,7 @@ impl Context<'_> {
             if at_ms > self.now_ms || self.txn.get::<()>(&keys::due(at_ms, &what))?.is_none() {
                 continue;
             }
+
             match what {
                 Due::Trash(bucket, name, version) => self.drop_version(&bucket, &name, version)?,
                 Due::Multipart(id) => self.end_multipart(&id)?,
@@ -55,6 +56,7 @@ impl Context<'_> {
             tracing::error!(%id, "a name points to a file that has no record");
             return Ok(());
         };
+
         file.record.references = file.record.references.saturating_add_signed(change);
         self.txn.put(key, &file);
         self.release_if_unused(id)
@@ -70,11 +72,13 @@ impl Context<'_> {
         if file.references > 0 || file.pin != Pin::None {
             return Ok(());
         }
+
         self.txn.remove(key);
         if self.txn.get::<Placement>(&keys::placement(id))?.is_some() {
             self.txn.remove(keys::placement(id));
         }
         lower(&mut self.derived.counters.files, 1);
+
         for (&list, chunks) in stored.lists.iter().zip(list_lengths(file)) {
             self.orphan_list(list, chunks, &file.pools)?;
         }
@@ -97,6 +101,7 @@ impl Context<'_> {
             );
             return Ok(());
         };
+
         lower(&mut record.references, places);
         if record.references == 0 && record.condemned.is_none() {
             record.condemned = Some(Condemned {
@@ -109,6 +114,7 @@ impl Context<'_> {
             condemned.chunks += 1;
             condemned.bytes += u64::from(record.length);
         }
+
         self.txn.put(key, &record);
         Ok(())
     }
@@ -135,6 +141,7 @@ impl Context<'_> {
         if self.derived.counters.deletion_held {
             return Ok(Response::Done);
         }
+
         for &CondemnedChunk { pool, chunk, at } in chunks {
             let key = keys::chunk(pool, &chunk);
             let Some(mut record) = self.txn.get::<ChunkRecord>(&key)? else {
@@ -143,6 +150,7 @@ impl Context<'_> {
             if record.references > 0 || record.condemned.map(|c| c.at) != Some(at) {
                 continue;
             }
+
             // Only empty pools are removed, so every chunk has a replica set.
             let Some((group, row)) = self.derived.topology.row_of(pool, &chunk) else {
                 continue;
@@ -150,6 +158,7 @@ impl Context<'_> {
             for disk in row.holders().map(|(_, disk)| disk).collect::<Vec<_>>() {
                 self.close_ticket(disk, group, &chunk, |_| true)?;
             }
+
             self.clear_condemned(pool, &chunk, &mut record);
             let count = self.derived.groups.entry(group).or_insert(0);
             lower(count, 1);
@@ -158,10 +167,12 @@ impl Context<'_> {
             let counters = self.derived.counters.pools.entry(pool).or_default();
             lower(&mut counters.chunks, 1);
             lower(&mut counters.bytes, u64::from(record.length));
+
             self.txn.remove(keys::digests(pool, &chunk));
             self.txn.remove(key);
             self.feed.push(FeedItem::Deleted(PoolChunk { pool, chunk }));
         }
+
         Ok(Response::Done)
     }
 
@@ -208,6 +219,7 @@ impl State {
                 at: decode(&value)?,
             });
         }
+
         Ok(chunks)
     }
 
@@ -233,6 +245,7 @@ impl State {
     ) -> Result<Vec<PoolChunk>, StoreError> {
         let derived = self.read();
         let mut unreported = self.pieces_known_by(&derived, disk, chunks)?.committed;
+
         let mut failed = None;
         unreported.retain(|chunk| {
             let ticket = self
@@ -273,6 +286,7 @@ impl State {
                 committed.push(*chunk);
             }
         }
+
         let fenced_before_ms = derived.counters.fenced_before_ms;
         let deletion_held = derived.counters.deletion_held;
         Ok(PiecesKnown {

@@ -15,16 +15,20 @@ use super::multipart::StoredMultipart;
 use crate::context::{Context, Outcome};
 use crate::keys;
 
-/// The first byte of the keys that refer to a file, in the order of the scan.
+/// Key prefixes of the records that refer to a file, in scan order: parts, objects and noncurrent
+/// versions.
 const KINDS: [u8; 3] = *b"Pox";
 /// Maximum number of records indexed per step.
 const STEP: usize = 1000;
 
+/// The stored settings for read grants, and the progress of building the reference index.
 #[derive(Encode, Decode)]
 pub(crate) struct Policy {
+    /// Whether read grants should be enforced.
     pub(crate) is_wanted: bool,
-    /// `None` until the leader has proposed one.
+    /// The secret for grant keys. `None` until the leader has proposed it.
     pub(crate) secret: Option<[u8; 32]>,
+    /// Incremented to invalidate all grants issued so far.
     pub(crate) epoch: u64,
     /// The key after which the scan continues, or `None` once the index is complete.
     pub(crate) cursor: Option<Vec<u8>>,
@@ -39,6 +43,7 @@ impl Context<'_> {
         if is_wanted {
             self.start_indexing()?;
         }
+
         if let Some(policy) = self.policy()? {
             self.txn.put(
                 keys::GRANTS.to_vec(),
@@ -52,7 +57,7 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Starts to keep the index, which moves between pools need too.
+    /// Starts maintaining the reference index. Both read grants and moves between pools need it.
     pub(crate) fn start_indexing(&mut self) -> Result<(), StoreError> {
         if self.policy()?.is_none() {
             self.txn.put(
@@ -101,6 +106,8 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// Returns the bucket and the file of the object, noncurrent version or part stored under
+    /// `key`.
     fn referred_to_by(&self, key: &[u8]) -> Result<Option<(BucketName, FileId)>, StoreError> {
         Ok(match key.first() {
             Some(b'o') => keys::bucket_in(key)
@@ -122,6 +129,7 @@ impl Context<'_> {
             return Ok(Response::Done);
         };
         policy.secret.get_or_insert(blake3::hash(&random.0).into());
+
         let mut left = STEP;
         while let Some(after) = policy.cursor.clone().filter(|_| left > 0) {
             let mut owners = self.txn.first_after(&after[..1], Some(&after), left)?;
@@ -130,6 +138,7 @@ impl Context<'_> {
                     self.index_reference((&bucket, owner), &file, true)?;
                 }
             }
+
             left -= owners.len();
             let next_kind = KINDS
                 .into_iter()
@@ -137,6 +146,7 @@ impl Context<'_> {
                 .map(|kind| vec![kind]);
             policy.cursor = if left == 0 { owners.pop() } else { next_kind };
         }
+
         self.txn.put(keys::GRANTS.to_vec(), &policy);
         Ok(Response::Done)
     }

@@ -27,6 +27,7 @@ impl Context<'_> {
             )
             .into());
         }
+
         let now = self.now_ms;
         let expired = self
             .derived
@@ -42,9 +43,11 @@ impl Context<'_> {
                 .hint("remove one with `wmall node token rm`")
                 .into());
         }
+
         for id in expired {
             self.remove_token(id);
         }
+
         self.txn.put(keys::token(&token.id), &token);
         self.derived.join_tokens.insert(token.id, token);
         Ok(Response::Done)
@@ -72,6 +75,7 @@ impl Context<'_> {
             RpcError::new(ErrorCode::BadToken, why)
                 .hint("ask an operator to create a new token with `wmall node token create`")
         };
+
         let token = self
             .derived
             .join_tokens
@@ -80,11 +84,13 @@ impl Context<'_> {
         let Some(token) = token.cloned() else {
             return Err(bad("the token is unknown or has expired".into()).into());
         };
+
         match &token.used {
             Some(used) if *used == (name.clone(), key) => return Ok(Response::Done),
             Some((by, _)) => return Err(bad(format!("the token was already used by {by}")).into()),
             None => {}
         }
+
         match &token.name {
             Some(bound) if *bound != name => {
                 return Err(
@@ -102,6 +108,7 @@ impl Context<'_> {
             }
             _ => {}
         }
+
         if matches!(token.role, Role::Client | Role::Validator) {
             let known: Option<User> = self.txn.get(&keys::user(&name))?;
             if known.is_none() || !token.scopes.is_empty() {
@@ -118,15 +125,18 @@ impl Context<'_> {
                 }
             }
         }
+
         self.record_holder(token.role, &name)?;
         if token.role == Role::Data && token.wait_for_layout {
             self.wait_for_layout(&name);
         }
+
         self.append_audit_record(
             None,
             format!("join as {} {name} with token {id}", token.role),
             None,
         );
+
         let used = TokenRecord {
             used: Some((name, key)),
             ..token
@@ -193,6 +203,7 @@ impl Context<'_> {
                 roles.push(role);
             }
         }
+
         // A user who has scopes but never joined could be a client or a validator, unless it has an access key.
         let users = [Role::Validator, Role::Client];
         if !roles.iter().any(|r| users.contains(r))
@@ -208,6 +219,7 @@ impl Context<'_> {
                     .filter(|role| !has_key || *role == Role::Client),
             );
         }
+
         Ok(roles)
     }
 
@@ -246,6 +258,7 @@ impl Context<'_> {
             None => self.only_role_of(&name)?,
         };
         let actor = Actor { role, name };
+
         if by.as_ref() == Some(&actor) {
             let reason = "you cannot revoke your own certificate";
             return Err(RpcError::new(ErrorCode::BadRequest, reason)
@@ -264,6 +277,7 @@ impl Context<'_> {
                 )
                 .into());
         }
+
         let listed = Actor {
             role: role.recorded_as(),
             name: actor.name.clone(),
@@ -274,6 +288,7 @@ impl Context<'_> {
             .revoked
             .iter()
             .any(|r| r.actor == listed);
+
         let ended = |r: &Revocation| {
             r.before != Revocation::FOR_GOOD
                 && r.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms
@@ -293,9 +308,11 @@ impl Context<'_> {
                 )
                 .into());
         }
+
         expired
             .iter()
             .for_each(|actor| self.txn.remove(keys::revoked(actor)));
+
         // Remove the principal's tokens, used or not, so that it cannot join again with one of them.
         let tokens = self
             .derived
@@ -305,11 +322,13 @@ impl Context<'_> {
             .map(|t| t.id);
         let tokens: Vec<TokenId> = tokens.collect();
         tokens.into_iter().for_each(|id| self.remove_token(id));
+
         match role {
             Role::Client | Role::Validator => self.remove_keys_of(&actor.name)?,
             Role::Gateway => _ = self.set_gateway(&actor.name, false)?,
             Role::Metadata | Role::Data | Role::Admin | Role::Viewer => {}
         }
+
         let at_ms = self.now_ms;
         let topology = self.change_topology(ChangedPart::Rest);
         let before = if role == Role::Metadata {
@@ -322,6 +341,7 @@ impl Context<'_> {
             before,
             at_ms,
         };
+
         let revoked = &mut topology.revoked;
         revoked.retain(|r| r.actor != listed && !expired.contains(&r.actor));
         let at = revoked.partition_point(|r| r.actor < listed);

@@ -16,6 +16,7 @@ impl Context<'_> {
     pub(crate) fn import(&mut self, file: FileId, reference: Reference) -> Outcome {
         let (mut stored, file_key) = self.file(&file)?;
         let size = stored.record.size;
+
         match reference {
             Reference::Object {
                 bucket,
@@ -31,6 +32,7 @@ impl Context<'_> {
                 {
                     return Ok(Response::Done);
                 }
+
                 let place = (bucket, name);
                 self.check_set_name(&place, Condition::Absent, (&file, size), (0, 0))?;
                 if rules.retention_ms > 0 {
@@ -40,6 +42,7 @@ impl Context<'_> {
                     );
                     return Err(RpcError::new(ErrorCode::Locked, reason).into());
                 }
+
                 self.point(&place, file, size, 0)?;
                 self.txn.put(
                     key,
@@ -70,6 +73,7 @@ impl Context<'_> {
                     record.all_bytes().saturating_add(size),
                     record.rules.max_bytes,
                 )?;
+
                 self.change_references(&file, 1)?;
                 let object = ObjectRecord {
                     file,
@@ -99,6 +103,7 @@ impl Context<'_> {
             }
             Reference::Pin(_) => {}
         }
+
         Ok(Response::Done)
     }
 

@@ -18,6 +18,7 @@ impl Context<'_> {
                 "the release version is longer than 32 bytes",
             ));
         }
+
         match self.derived.counters.feature_level {
             0 => Ok(()),
             level => release
@@ -38,6 +39,7 @@ impl Context<'_> {
                 format!("the cluster is at feature level {present}, which cannot be lowered");
             return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
         }
+
         for node in self.derived.topology.nodes.keys() {
             let release = self
                 .derived
@@ -55,6 +57,7 @@ impl Context<'_> {
                 .hint("upgrade the node first; `wmall upgrade status` lists each node's release")
                 .into());
         }
+
         if present == 0 && level >= GRANTS {
             // A new cluster has no clients of earlier releases.
             self.set_grants(true)?;
@@ -176,13 +179,15 @@ impl State {
         }
     }
 
-    /// Rejects batches until every node supports them. Clients learn from this whether data nodes do.
+    /// Rejects batches until every node supports them. Clients also use the result to learn whether
+    /// the data nodes accept batches.
     pub fn check_batches(&self) -> Result<(), RpcError> {
         self.wait_for_level()?;
         self.require_level(BATCHES, "batches")
     }
 
-    /// Fails with `Busy` in a new cluster, which gets its level in a moment. `Unsupported` would be final.
+    /// Fails with the retryable `Busy` while a new cluster has no feature level yet. Callers would
+    /// not retry `Unsupported`.
     fn wait_for_level(&self) -> Result<(), RpcError> {
         match self.feature_level() {
             0 => Err(RpcError::new(
@@ -201,6 +206,7 @@ impl State {
         if level >= needed {
             return Ok(());
         }
+
         let reason = format!(
             "{features} require feature level {needed}, but the cluster is at level {level}"
         );

@@ -34,6 +34,7 @@ impl Context<'_> {
             .values()
             .flat_map(|table| &table.rows);
         let mut moving: usize = rows.map(|row| row.sources.iter().flatten().count()).sum();
+
         for planned in moves {
             let row = self.row(planned.group);
             let Some(row) = row.filter(|row| row.version == planned.row_version) else {
@@ -46,6 +47,7 @@ impl Context<'_> {
                 *moved.entry(planned.reason).or_default() += 1;
             }
         }
+
         for (reason, slots) in moved {
             self.emit_moves(reason, slots);
         }
@@ -64,6 +66,7 @@ impl Context<'_> {
         let node = |disk: &DiskId| topology.disks.get(disk).map(|d| &d.node);
         let mut others = row.holders().filter(|(slot, _)| *slot != planned.slot);
         let fits = node(&planned.to).is_some_and(|to| others.all(|(_, d)| node(&d) != Some(to)));
+
         // Moving back to one of the slot's sources does not increase their number.
         let sources = row
             .sources
@@ -80,6 +83,7 @@ impl Context<'_> {
     fn move_slot(&mut self, planned: &SlotMove, mut row: PgRow) -> Result<(), Refusal> {
         let slot = usize::from(planned.slot);
         let from = row.slots[slot];
+
         // The old disk counts as a source only if the slot was complete on it. If an earlier move is
         // unfinished, pieces written since then exist only on the old disk. It is then kept with the earlier
         // sources, and none of them counts.
@@ -94,6 +98,7 @@ impl Context<'_> {
             ..s
         }));
         sources.retain(|s| s.disk != planned.to);
+
         row.slots[slot] = planned.to;
         row.dirty_at[slot] = Some(self.index);
         row.sources[slot] = sources;
@@ -111,6 +116,7 @@ impl Context<'_> {
         if row.involves(disk) {
             return;
         }
+
         if let Some(sources) = row.sources.get_mut(usize::from(slot)) {
             sources.push(Source {
                 disk,
@@ -133,6 +139,7 @@ impl Context<'_> {
         let Some(slot) = row.slot_of(disk).map(usize::from) else {
             return Ok(());
         };
+
         let tickets = self
             .derived
             .tickets
@@ -143,10 +150,12 @@ impl Context<'_> {
         if row.dirty_at[slot].is_some() || tickets > 0 || !self.derived.topology.trusts(disk) {
             return Ok(());
         }
+
         let sources = std::mem::take(&mut row.sources[slot]);
         if sources.is_empty() {
             return Ok(());
         }
+
         self.put_row(group, row);
         self.record_arrival(disk);
         sources
@@ -176,6 +185,7 @@ impl Context<'_> {
     /// drop its pieces.
     fn release(&mut self, group: PgKey, disk: DiskId) -> Result<(), Refusal> {
         self.drop_tickets(group, disk)?;
+
         let bits = self
             .derived
             .topology
@@ -238,6 +248,7 @@ impl Context<'_> {
                 self.emit(EventKind::DiskDown { disk });
             }
         }
+
         for &disk in back {
             if self.change_disk(disk, |d| d.down_since_ms = None) {
                 self.emit(EventKind::DiskBack { disk });
@@ -251,6 +262,7 @@ impl Context<'_> {
         let Some(known) = self.derived.topology.disks.get(&disk) else {
             return false;
         };
+
         let mut changed = known.clone();
         change(&mut changed);
         let differs = changed != *known;
@@ -275,6 +287,7 @@ impl Context<'_> {
         {
             return Ok(());
         }
+
         let bits = self
             .derived
             .topology
@@ -284,6 +297,7 @@ impl Context<'_> {
         let Some(bits) = bits else { return Ok(()) };
         let (low, high) = group.1.range(bits);
         let [low, high] = [low, high].map(|chunk| keys::ticket(disk, group.0, &chunk));
+
         for key in self
             .txn
             .keys_between(&keys::tickets_of(disk), &low, &high)?
@@ -305,6 +319,7 @@ impl Context<'_> {
                 groups: groups.len() as u64,
             });
         }
+
         for group in groups {
             self.set_dirty(group, disk, Some(UNVERIFIED));
         }
@@ -320,6 +335,7 @@ impl Context<'_> {
                 groups: groups.len() as u64,
             });
         }
+
         for group in groups {
             self.set_dirty(group, disk, Some(self.index));
         }

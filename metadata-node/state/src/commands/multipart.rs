@@ -31,7 +31,7 @@ pub(crate) struct StoredMultipart {
     pub(crate) attributes: Attributes,
     /// Bytes charged to the bucket.
     pub(crate) bytes: u64,
-    /// Time of its entry in the expiry queue.
+    /// Time at which the upload is due in the expiry queue.
     due_ms: u64,
     ended: bool,
 }
@@ -71,6 +71,7 @@ impl Context<'_> {
         {
             return Err(exists(format!("multipart upload {id}")).into());
         }
+
         if self
             .txn
             .first_under(&keys::multiparts_of(made_at), MAX_OPEN)?
@@ -83,6 +84,7 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::QuotaExceeded, reason).into());
         }
+
         self.txn.put(
             keys::listed_multipart(made_at, &place.1, id),
             &Multipart {
@@ -90,6 +92,7 @@ impl Context<'_> {
                 id: *id,
             },
         );
+
         let upload = StoredMultipart {
             place,
             made_at,
@@ -127,6 +130,7 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
         self.open_multipart(place, id)?;
+
         let bucket = self.bucket(&place.0)?;
         let replaced = self.txn.get::<Part>(&keys::multipart_part(id, number))?;
         let wanted = bucket
@@ -141,7 +145,8 @@ impl Context<'_> {
         )?)
     }
 
-    /// Makes a file a part. The caller must have called [`Context::check_part`] first.
+    /// Adds a file to an upload as part `number`, replacing any earlier part with that number. The
+    /// caller must have called [`Context::check_part`] first.
     pub(crate) fn add_part(
         &mut self,
         place: &Place,
@@ -152,12 +157,14 @@ impl Context<'_> {
         let mut upload = self.open_multipart(place, id)?;
         let key = keys::multipart_part(id, number);
         let mut bytes = upload.bytes + file.size;
+
         self.change_references(&file.id, 1)?;
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
             bytes -= replaced.size;
             self.change_references(&replaced.file, -1)?;
             self.index_reference((&place.0, &key), &replaced.file, false)?;
         }
+
         self.index_reference((&place.0, &key), &file.id, true)?;
         self.txn.put(
             key,
@@ -169,6 +176,7 @@ impl Context<'_> {
                 attributes,
             },
         );
+
         self.charge_multipart(&mut upload, bytes)?;
         self.schedule_multipart(id, upload, MULTIPART_EXPIRY_MS);
         Ok(())
@@ -179,9 +187,11 @@ impl Context<'_> {
         let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart(id))? else {
             return Ok(());
         };
+
         self.txn
             .remove(keys::listed_multipart(upload.made_at, &upload.place.1, id));
         self.charge_multipart(&mut upload, 0)?;
+
         let parts = self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?;
         let bucket = upload.place.0.clone();
         if parts.len() < PARTS_PER_STEP {
@@ -198,6 +208,7 @@ impl Context<'_> {
                 0,
             );
         }
+
         for key in parts {
             if let Some(part) = self.txn.get::<Part>(&key)? {
                 self.change_references(&part.file, -1)?;
@@ -223,6 +234,7 @@ impl Context<'_> {
             bucket.staged_bytes = (bucket.staged_bytes + bytes).saturating_sub(upload.bytes);
             self.txn.put(key, &bucket);
         }
+
         upload.bytes = bytes;
         Ok(())
     }

@@ -1,5 +1,6 @@
-//! Sets and removes object names. A name's previous target becomes a removed version, which
-//! keeps its file alive until the bucket's undelete period expires. With versioning it does not expire.
+//! Sets and removes object names. A name's previous target becomes a removed version, which keeps
+//! its file alive until the bucket's undelete period expires. In a bucket with versioning, the
+//! version does not expire.
 
 use wmall_proto::attributes::Attributes;
 use wmall_proto::exact::lower;
@@ -23,12 +24,14 @@ const MAX_PURGE: usize = 1000;
 /// What becomes of an object that is no longer current.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Fate {
-    /// It joins its name's history.
+    /// The object becomes a noncurrent version in its name's history.
     Kept,
-    /// It can be restored during the undelete period, and is not charged for `shared` of its bytes.
+    /// The object can be restored during the undelete period. `shared` bytes of it are not charged
+    /// to the quota.
     Removed {
         shared: u64,
     },
+    /// The object is deleted permanently.
     Purged,
 }
 
@@ -82,6 +85,7 @@ impl Context<'_> {
             check_retention(&record, name, old, self.now_ms)?;
         }
         self.check_replaced_entry(bucket, name)?;
+
         // The name's current target stays in the bucket as a noncurrent version, unless it is the same file.
         let is_plain = self.txn.versioning(bucket)? == Versioning::Off;
         let same = before.filter(|o| is_plain && o.file == *file);
@@ -92,6 +96,7 @@ impl Context<'_> {
             .all_bytes()
             .saturating_add(size)
             .saturating_sub(same_bytes + counted_bytes);
+
         check_quota(bucket, "objects", objects, record.rules.max_objects)?;
         Ok(check_quota(bucket, "bytes", bytes, record.rules.max_bytes)?)
     }
@@ -106,6 +111,7 @@ impl Context<'_> {
         let Some(object) = self.txn.get::<ObjectRecord>(&key)? else {
             return Ok(());
         };
+
         if self
             .txn
             .get::<Attributes>(&keys::attributes(&key))?
@@ -117,7 +123,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Moves the attributes, labels and parts of the object or version under the key `from`, or deletes them.
+    /// Moves the attributes, labels, origin and parts of the object or version at key `from` to key
+    /// `to`. Deletes them if `to` is `None`.
     pub(crate) fn move_attributes(
         &mut self,
         from: &[u8],
@@ -139,11 +146,13 @@ impl Context<'_> {
         if let Some(attributes) = self.txn.get::<Attributes>(&keys::attributes(from))? {
             self.txn.put(keys::attributes(to), &attributes);
         }
+
         let labels = Labels {
             tags: self.txn.labels(from)?.tags,
             ..self.txn.labels(to)?
         };
         self.txn.set(keys::labels(to), &labels)?;
+
         let parts: Vec<u8> = self.txn.get(&keys::layout(from))?.unwrap_or_default();
         Ok(self.txn.set(keys::layout(to), &parts)?)
     }
@@ -163,6 +172,7 @@ impl Context<'_> {
             size,
             modified_ms: self.date_ms(),
         };
+
         let mut is_same = false;
         if let Some(old) = self.txn.get::<ObjectRecord>(&key)? {
             let fate = self.fate_of_replaced(bucket, name, shared)?;
@@ -174,9 +184,11 @@ impl Context<'_> {
             }
             self.unlink(bucket, name, old, fate)?;
         }
+
         self.link(bucket, name, &object)?;
         self.label_new_object(bucket, name)?;
-        // As without versioning, a write of the same content keeps the attributes unless it brings its own.
+        // Rewriting the same content keeps the attributes, as it does without versioning, unless
+        // the write supplies new ones.
         if is_same && let Some(previous) = self.txn.history(bucket, name, 1)?.pop() {
             self.copy_attributes(&keys::trash(bucket, name, previous.number), &key)?;
         }
@@ -210,6 +222,7 @@ impl Context<'_> {
         record.objects += 1;
         record.bytes += object.size;
         self.derived.counters.objects += 1;
+
         self.change_references(&object.file, 1)?;
         self.index_reference((bucket, &key), &object.file, true)?;
         self.txn.put(keys::bucket(bucket), &record);
@@ -217,7 +230,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Ends a name's current object. A removed version takes over its reference to the file.
+    /// Removes a name's current object. Unless the object is purged, a noncurrent version takes
+    /// over its reference to the file.
     pub(crate) fn unlink(
         &mut self,
         bucket: &BucketName,
@@ -227,11 +241,13 @@ impl Context<'_> {
     ) -> Result<(), Refusal> {
         let key = keys::object(bucket, name);
         let mut record = self.bucket(bucket)?;
+
         self.index_reference((bucket, &key), &object.file, false)?;
         self.txn.remove(key.clone());
         lower(&mut record.objects, 1);
         lower(&mut record.bytes, object.size);
         lower(&mut self.derived.counters.objects, 1);
+
         let mut heir = None;
         if fate == Fate::Purged {
             self.change_references(&object.file, -1)?;
@@ -254,6 +270,7 @@ impl Context<'_> {
                 fate,
             )?);
         }
+
         self.txn.put(keys::bucket(bucket), &record);
         self.move_attributes(&key, heir.as_deref())
     }
@@ -269,6 +286,7 @@ impl Context<'_> {
         let current = self.version(&VersionRef::latest(bucket, name))?;
         check_condition(bucket, name, Some(&current.record), condition)?;
         self.check_replaced_entry(bucket, name)?;
+
         let fate = if purge {
             Fate::Purged
         } else {
@@ -278,6 +296,7 @@ impl Context<'_> {
             Fate::Kept => check_retention(&record, name, &current.record, self.now_ms)?,
             _ => current.check_unlocked(&record, name, self.now_ms, false)?,
         }
+
         self.unlink(bucket, name, current.record, fate)?;
         if purge && self.txn.history(bucket, name, 1)?.is_empty() {
             self.forget_null_entry(bucket, name)?;
@@ -300,7 +319,8 @@ impl Context<'_> {
             VersionId::Null if self.txn.versioning(&bucket.name)? == Versioning::Off => {
                 self.index << 16
             }
-            // A copy of a later version must be able to follow this one.
+            // Number the version by its origin, so that a mirror's copy of a later version can sort
+            // after it.
             VersionId::Null if fate == Fate::Kept && self.has_level(WHOLE_COPIES) => {
                 let origin = self
                     .txn
@@ -309,6 +329,7 @@ impl Context<'_> {
             }
             VersionId::Null => self.next_version()?,
         };
+
         // One entry may remove several versions of the same name, and each needs its own number.
         while self
             .txn
@@ -317,12 +338,14 @@ impl Context<'_> {
         {
             number += 1;
         }
+
         let key = keys::trash(&bucket.name, name, number);
         self.index_reference((&bucket.name, &key), &record.object.file, true)?;
         self.txn.put(key.clone(), record);
         bucket.trash += 1;
         bucket.trash_bytes = bucket.trash_bytes.saturating_add(record.object.size);
         self.derived.counters.trash += 1;
+
         if let Fate::Removed { shared } = fate {
             lower(&mut bucket.trash_bytes, shared);
             self.txn.set(keys::shared_bytes(&key), &shared)?;
@@ -356,6 +379,7 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
+
         self.bucket(bucket)?;
         for (name, version) in versions {
             if let Some(entry) =
@@ -365,6 +389,7 @@ impl Context<'_> {
                 self.check_entry_unlocked(bucket, name, entry)?;
             }
         }
+
         for (name, version) in versions {
             self.drop_version(bucket, name, *version)?;
         }
@@ -382,23 +407,27 @@ impl Context<'_> {
         let Some(trash) = self.txn.get::<TrashRecord>(&key)? else {
             return Ok(());
         };
+
         if let Some(entry) = self
             .txn
             .history_entry(bucket, name, VersionId::Number(version))?
         {
             self.list_entry(bucket, name, entry, false)?;
         }
+
         self.move_attributes(&key, None)?;
         let shared = self.shared_bytes(&key)?;
         if shared > 0 {
             self.txn.remove(keys::shared_bytes(&key));
         }
+
         self.index_reference((bucket, &key), &trash.object.file, false)?;
         self.txn.remove(key);
         self.txn.remove(keys::due(
             trash.due_ms,
             &Due::Trash(bucket.clone(), name.clone(), version),
         ));
+
         if let Some(mut record) = self.txn.get::<Bucket>(&keys::bucket(bucket))? {
             lower(&mut record.trash, 1);
             lower(&mut record.trash_bytes, trash.object.size - shared);
@@ -424,6 +453,7 @@ impl Context<'_> {
                     .into());
             }
         }
+
         self.cancel_pin_expiry(id, file);
         if purge {
             file.pin = Pin::None;
@@ -432,6 +462,7 @@ impl Context<'_> {
             file.pin = Pin::Until(due_ms);
             self.txn.put(keys::due(due_ms, &Due::Pin(*id)), &());
         }
+
         self.txn.put(key, &stored);
         self.release_if_unused(id)?;
         Ok(Response::Done)
@@ -442,6 +473,7 @@ impl Context<'_> {
         if !matches!(stored.record.pin, Pin::Until(_)) {
             return Err(RpcError::not_found(format!("removed file {id}")).into());
         }
+
         self.cancel_pin_expiry(id, &stored.record);
         stored.record.pin = Pin::Held;
         self.txn.put(key, &stored);
@@ -455,6 +487,7 @@ impl Context<'_> {
         }
     }
 
+    /// Returns a file's record and its database key, or `NotFound`.
     pub(crate) fn file(&self, id: &FileId) -> Result<(StoredFile, Vec<u8>), Refusal> {
         let key = keys::file(id);
         let stored: Option<StoredFile> = self.txn.get(&key)?;
@@ -479,6 +512,7 @@ pub(super) fn check_condition(
     if holds {
         return Ok(());
     }
+
     let reason = match now {
         Some(object) => format!("{bucket}/{name} currently points to file {}", object.file),
         None => format!("{bucket}/{name} does not exist"),

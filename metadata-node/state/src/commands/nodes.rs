@@ -38,6 +38,7 @@ impl Context<'_> {
     ) -> Outcome {
         check_disks(&registration, &self.derived.topology)?;
         self.check_release(&registration)?;
+
         let runs = self
             .derived
             .starts
@@ -51,6 +52,7 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::Busy, reason).into());
         }
+
         let Registration {
             node,
             zone,
@@ -60,6 +62,7 @@ impl Context<'_> {
             disks,
         } = registration;
         self.record_holder(Role::Data, &node)?;
+
         let topology = &self.derived.topology;
         let before = topology.nodes.get(&node);
         let maintenance_until_ms = before.and_then(|n| n.maintenance_until_ms);
@@ -72,6 +75,7 @@ impl Context<'_> {
             .get(&node)
             .is_some_and(|known| known.waits)
             || (!has_weight && zone_changes_rows(&node, &counts, topology));
+
         let waiting_zone = (zone != counts).then_some(zone);
         let info = NodeInfo {
             name: node.clone(),
@@ -86,12 +90,14 @@ impl Context<'_> {
                 .nodes
                 .insert(node.clone(), info);
         }
+
         let known = self.derived.starts.get(&node).cloned().unwrap_or_default();
         let mut now = NodeStarts {
             process,
             release: Some(release),
             ..known.clone()
         };
+
         let mut registered = Vec::with_capacity(disks.len());
         for disk in disks {
             let (id, new_life) = self.register_disk(&node, &disk, waits);
@@ -104,9 +110,11 @@ impl Context<'_> {
                     .map_or(starts, |known| starts.max(known.saturating_add(1)));
                 self.handle_copied_disk(id);
             }
+
             now.disks.insert(id, starts);
             registered.push(RegisteredDisk { id, starts });
         }
+
         if now != known {
             self.txn.put(keys::starts(&node), &now);
             self.derived.starts.insert(node, now);
@@ -133,6 +141,7 @@ impl Context<'_> {
             .as_ref()
             .is_some_and(|d| d.incarnation != disk.incarnation);
         let (weight, weight_waits) = self.admit_disk(node, disk, known.as_ref(), waits);
+
         let info = DiskInfo {
             id,
             node: node.clone(),
@@ -154,6 +163,7 @@ impl Context<'_> {
             // The leader clears this when it sees the disk in a heartbeat.
             down_since_ms: known.as_ref().and_then(|d| d.down_since_ms),
         };
+
         if known.as_ref() != Some(&info) {
             self.txn.put(keys::disk(id), &info);
             self.change_topology(ChangedPart::Rest)
@@ -178,17 +188,20 @@ impl Context<'_> {
         if let Some(known) = known.filter(|known| known.configured_weight == disk.weight) {
             return (known.weight, known.weight_waits);
         }
+
         let present = known.map(|known| known.weight);
         if waits {
             let present = present.unwrap_or(0);
             return (present, present != disk.weight);
         }
+
         let topology = &self.derived.topology;
         // Any weight is granted until the first pool exists: no data is placed yet, and pool creation sees
         // the weights.
         if topology.pools.is_empty() {
             return (disk.weight, false);
         }
+
         let others = of_node(topology, node).filter(|d| d.name != disk.name.as_str());
         let of_others = others.map(|d| u64::from(d.weight)).sum();
         TypicalWeights::beside(node, topology).admit(disk.weight, of_others, present)
@@ -203,6 +216,7 @@ impl Context<'_> {
             .get(&node)
             .map(|known| known.address.clone());
         let starts = self.derived.starts.get(&node).cloned();
+
         if let Some((known, runs_at)) = starts.zip(runs_at)
             && known.should_record_clone(address.as_ref(), self.now_ms)
         {
@@ -304,6 +318,7 @@ impl State {
         let Some(known) = derived.starts.get(&registration.node) else {
             return true;
         };
+
         registration.disks.iter().all(|disk| {
             let info = disk_named(&derived.topology, &registration.node, disk.name.as_str());
             let info = info.filter(|info| info.incarnation == disk.incarnation);
@@ -325,6 +340,7 @@ impl State {
         {
             return None;
         }
+
         let same = |disk: &DiskRegistration| {
             let known = disk_named(&derived.topology, &registration.node, disk.name.as_str())?;
             let equal = known.configured_weight == disk.weight

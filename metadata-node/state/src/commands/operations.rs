@@ -32,6 +32,7 @@ impl State {
         let index = copy.counters.topology_version.saturating_add(1);
         let mut context = Context::new(&*self.store, &mut copy, index);
         context.now_ms = now_ms;
+
         match context.operate(operate) {
             Ok(_) => Ok(()),
             Err(Refusal::Answer(error)) => Err(error),
@@ -118,6 +119,7 @@ impl Context<'_> {
                     .into());
             }
         }
+
         self.derived.counters.jobs = job.number;
         for disk in &job.disks {
             self.change_disk(*disk, |d| {
@@ -126,6 +128,7 @@ impl Context<'_> {
                 d.successor = job.successor;
             });
         }
+
         let number = job.number;
         self.put_job(job);
         self.forget_old_jobs();
@@ -155,6 +158,7 @@ impl Context<'_> {
             .filter(|j| j.state.has_ended())
             .take(surplus);
         let gone: Vec<u64> = ended.map(|j| j.number).collect();
+
         for number in gone {
             self.txn.remove(keys::job(number));
             self.derived.jobs.remove(&number);
@@ -165,6 +169,7 @@ impl Context<'_> {
         for disk in disks {
             self.known_disk(*disk)?;
         }
+
         let within = |job: &&Job| job.disks.iter().all(|d| disks.contains(d));
         let touches = |job: &&Job| job.disks.iter().any(|d| disks.contains(d));
         let active: Vec<&Job> = self
@@ -186,6 +191,7 @@ impl Context<'_> {
                 ))
                 .into());
         }
+
         let cancelled: Vec<Job> = active.into_iter().cloned().collect();
         for job in cancelled {
             self.finish_job(job, JobState::Cancelled);
@@ -205,6 +211,7 @@ impl Context<'_> {
         if let Some(stored) = self.txn.get(&keys::move_job(number))? {
             return self.change_move(stored, change);
         }
+
         let missing =
             || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists the jobs");
         let mut job = self.derived.jobs.get(&number).ok_or_else(missing)?.clone();
@@ -238,6 +245,7 @@ impl Context<'_> {
         {
             return;
         }
+
         self.emit(EventKind::JobDone {
             job: number,
             what: job.what.clone(),
@@ -256,6 +264,7 @@ impl Context<'_> {
         let mut info = known
             .ok_or_else(|| RpcError::not_found(format!("data node named {node}")))?
             .clone();
+
         info.maintenance_until_ms = until_ms;
         self.txn.put(keys::node(node.as_str()), &info);
         self.change_topology(ChangedPart::Rest)
@@ -275,6 +284,7 @@ impl Context<'_> {
                 .hint("to empty a disk, use `wmall disk drain NODE/DISK`")
                 .into());
         }
+
         let mut draft = self.derived.draft.clone();
         draft.weights.retain(|(d, _)| *d != disk);
         // Staging the current weight declines the disk's pending request for more.
@@ -282,6 +292,7 @@ impl Context<'_> {
             draft.weights.push((disk, weight));
             draft.weights.sort_unstable();
         }
+
         self.put_draft(draft);
         Ok(Response::Done)
     }
@@ -294,6 +305,7 @@ impl Context<'_> {
             RpcError::not_found(format!("data node named {node}"))
                 .hint("`wmall node ls` lists the nodes")
         })?;
+
         let mut draft = self.derived.draft.clone();
         let disks: Vec<(DiskId, u32)> = of_node(topology, node)
             .filter(|d| d.weight_waits)
@@ -305,16 +317,19 @@ impl Context<'_> {
                 .hint("`wmall layout show` lists the pending changes")
                 .into());
         }
+
         draft
             .weights
             .retain(|(disk, _)| disks.iter().all(|(waits, _)| waits != disk));
         draft.weights.extend(disks);
         draft.weights.sort_unstable();
+
         if let Some(zone) = &info.waiting_zone {
             draft.zones.retain(|(staged, _)| staged != node);
             draft.zones.push((node.clone(), zone.clone()));
             draft.zones.sort_unstable();
         }
+
         self.put_draft(draft);
         Ok(Response::Done)
     }
@@ -343,12 +358,14 @@ impl Context<'_> {
                 .hint("review it again with `wmall layout show`")
                 .into());
         }
+
         for (disk, weight) in draft.weights {
             self.change_disk(disk, |d| {
                 d.weight = weight;
                 d.weight_waits = false;
             });
         }
+
         for (node, zone) in draft.zones {
             let Some(info) = self.derived.topology.nodes.get(&node) else {
                 continue;
@@ -365,6 +382,7 @@ impl Context<'_> {
                 .nodes
                 .insert(node, info);
         }
+
         self.put_draft(LayoutDraft::default());
         Ok(Response::Done)
     }
@@ -400,6 +418,7 @@ impl Context<'_> {
                 .hint("drain the disk first")
                 .into());
         }
+
         if let Some(job) = self.active_job_of(disk) {
             let reason = format!(
                 "the disk is part of job {}, which has not ended",
@@ -407,6 +426,7 @@ impl Context<'_> {
             );
             return Err(RpcError::new(ErrorCode::Unsafe, reason).into());
         }
+
         let groups: Vec<_> = self
             .derived
             .tickets
@@ -418,9 +438,11 @@ impl Context<'_> {
             self.drop_tickets(group, disk)?;
         }
         self.derived.counters.tickets.remove(&disk);
+
         self.txn.remove(keys::disk(disk));
         let topology = self.change_topology(ChangedPart::Rest);
         let node = topology.disks.remove(&disk).map(|d| d.node);
+
         // A node is removed together with its last disk.
         let empty = node.filter(|node| topology.disks.values().all(|d| d.node != *node));
         if let Some(node) = empty {
@@ -449,6 +471,7 @@ impl Context<'_> {
     ) -> Outcome {
         let now = self.now_ms;
         let fresh = |d: &DiskInfo| d.incarnation == incarnation && d.quarantined_ms.is_none();
+
         // If this many disks fail, the cause is probably elsewhere, and quarantining more would leave too
         // few.
         let disks = &self.derived.topology.disks;
@@ -459,6 +482,7 @@ impl Context<'_> {
         if already > 0 && (already + 1) * QUARANTINE_DIVISOR > disks.len() {
             return Ok(Response::Done);
         }
+
         if self.derived.topology.disks.get(&disk).is_some_and(fresh) {
             self.change_disk(disk, |d| d.quarantined_ms = Some(now));
             // The disk must not count as a move source again, even after it is released from quarantine.
@@ -478,8 +502,10 @@ impl Context<'_> {
         {
             return Ok(Response::Done);
         }
+
         self.txn.put(keys::usage(sample.at_ms), &sample);
         self.derived.samples.push_back(sample);
+
         while self.derived.samples.len() > MAX_SAMPLES {
             if let Some(old) = self.derived.samples.pop_front() {
                 self.txn.remove(keys::usage(old.at_ms));

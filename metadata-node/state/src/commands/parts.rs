@@ -38,31 +38,37 @@ impl Context<'_> {
             bucket,
             ack,
         } = part;
+
         let mut staged = sums(number, &chunks)?;
         staged.rows_from = self.derived.counters.rows_from;
         self.check_fence(&upload)?;
         if let Some(name) = bucket {
             staged.bucket = Some((name.clone(), self.bucket_in(&name, pool)?.made_at));
         }
+
         let place = self.admit_part(&owner, (upload, pool, number), STORED_BYTES)?;
         let key = keys::upload_part(&upload, pool, number);
         let before: Option<StagedPart> = self.txn.get(&key)?;
         self.check_staging(&staged, before.as_ref())?;
+
         let judged = match self.validate_chunks(pool, &chunks, ack)? {
             CommitCheck::Good(judged) => judged,
             CommitCheck::Need(chunks) => return Ok(Response::NeedChunks(chunks)),
         };
+
         let mut tickets = 0;
         for chunk in judged {
             let places = chunk.places;
             tickets += self.write_chunk(pool, chunk, places)?;
         }
         staged.list = self.store_list(&chunks.iter().map(|c| c.id).collect());
+
         // Add the new references before dropping the old ones, so that no chunk is condemned in between.
         if let Some(before) = before {
             self.unstage(&before)?;
             self.orphan_list(before.list, MAX_PIECES_PER_COMMIT as u64, &[pool])?;
         }
+
         self.change_staged(&staged, |staged, bytes| staged.saturating_add(bytes))?;
         self.txn.put(key, &staged);
         self.record_part((upload, pool, number), &place)?;
@@ -83,6 +89,7 @@ impl Context<'_> {
         let Some((name, _)) = &staged.bucket else {
             return Ok(());
         };
+
         let bucket = self.bucket(name)?;
         let replaced = before
             .filter(|b| b.bucket == staged.bucket)
@@ -106,6 +113,7 @@ impl Context<'_> {
             let missing =
                 || RpcError::not_found(format!("part {number} of upload {}", file.upload));
             let part = stored.ok_or_else(missing)?;
+
             if part.bucket.as_ref().map(|(name, _)| name) != bucket {
                 let reason =
                     format!("part {number} was committed for a different bucket than the file");
@@ -118,6 +126,7 @@ impl Context<'_> {
                 );
                 return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
             }
+
             parts.push(part);
         }
         Ok(parts)
@@ -131,6 +140,7 @@ impl Context<'_> {
         })
     }
 
+    /// Sets the `staged_bytes` of the part's bucket to `change(staged_bytes, part.bytes())`.
     fn change_staged(
         &mut self,
         part: &StagedPart,
@@ -139,6 +149,7 @@ impl Context<'_> {
         let Some((name, made_at)) = &part.bucket else {
             return Ok(());
         };
+
         let key = keys::bucket(name);
         // The bucket may have been removed and recreated since the part was staged. The part does not count
         // for the new one.
@@ -163,6 +174,7 @@ impl Context<'_> {
             let Some(part) = self.txn.get::<StagedPart>(&key)? else {
                 continue;
             };
+
             self.txn.remove(key);
             self.forget_part(upload, *pool, *number)?;
             self.unstage(&part)?;
@@ -182,6 +194,7 @@ fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
         );
         return Err(RpcError::new(ErrorCode::OutOfBounds, reason).hint("use a larger chunk size"));
     }
+
     let (block, chunks) = match chunks.split_last() {
         Some((block, rest)) if rest.len() == MAX_CHUNKS_PER_COMMIT => (block, rest),
         _ => {
@@ -192,6 +205,7 @@ fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
             ));
         }
     };
+
     let chunk_size = chunks.first().map_or(0, |chunk| chunk.length);
     if let Some(other) = chunks.iter().find(|chunk| chunk.length != chunk_size) {
         return bad(format!(
@@ -199,11 +213,13 @@ fn sums(number: u32, chunks: &[PromisedChunk]) -> Result<StagedPart, RpcError> {
             other.length
         ));
     }
+
     let ids: Vec<ChunkId> = chunks.iter().map(|chunk| chunk.id).collect();
     let root = merkle_root(&ids);
     if ChunkId::of(&Block::Part(ids).encode()) != block.id {
         return bad("the part's manifest block does not match its chunks".into());
     }
+
     Ok(StagedPart {
         list: 0,
         bucket: None,

@@ -29,6 +29,7 @@ impl Context<'_> {
         let bucket = self.bucket(&request.bucket)?;
         let pool = check_destination(&self.derived.topology, &bucket, &request.to)?;
         request.objects.check()?;
+
         if let Some(other) = self
             .active_moves()?
             .find(|other| other.request.bucket == bucket.name)
@@ -42,6 +43,7 @@ impl Context<'_> {
                 .hint(format!("wait for it, or run `wmall job cancel {number}`"))
                 .into());
         }
+
         let all = self.txn.values::<MoveJob>(keys::MOVES)?;
         if all.len() >= MAX_MOVES {
             let full = || {
@@ -57,7 +59,9 @@ impl Context<'_> {
                 .ok_or_else(full)?;
             self.txn.remove(keys::move_job(oldest.job.number));
         }
+
         self.start_indexing()?;
+        // Moving the whole bucket also sends its new uploads to the new pool.
         if request.objects == Selection::default() && pool != bucket.pool {
             self.txn.put(
                 keys::previous_pool(&bucket.name),
@@ -66,6 +70,7 @@ impl Context<'_> {
             self.txn
                 .put(keys::bucket(&bucket.name), &Bucket { pool, ..bucket });
         }
+
         self.derived.counters.jobs += 1;
         let number = self.derived.counters.jobs;
         let job = Job {
@@ -85,6 +90,7 @@ impl Context<'_> {
             ran_ms: 0,
             running_since_ms: Some(self.now_ms),
         };
+
         self.txn.put(
             keys::move_job(number),
             &MoveJob {
@@ -120,8 +126,9 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    /// Records that a bucket now needs a file in `pool`, which this command has committed it to, and releases the pools that
-    /// nothing needs. `before` are the file's pools before the commit.
+    /// Completes the move of a file that this command has committed to `pool`. Records that the
+    /// bucket now uses that pool for the file, and releases the pools that are no longer needed.
+    /// `before` lists the file's pools before the commit.
     pub(crate) fn complete_move(
         &mut self,
         id: &FileId,
@@ -134,6 +141,7 @@ impl Context<'_> {
         let mut placed = placement(&self.txn, id)?;
         placed.insert(bucket, pool);
         self.txn.put(keys::placement(id), &placed);
+
         let left = if self.is_indexed()? {
             unneeded_pools(&self.txn, id, &stored.record, &placed)?
         } else {
@@ -142,6 +150,7 @@ impl Context<'_> {
         let space =
             |pools: &[PoolId]| space_in(&self.derived.topology, pools, stored.record.size) as i64;
         self.count_freed(space(before) + space(&left) - space(&stored.record.pools))?;
+
         if let Some(key) = job.map(keys::move_job)
             && let Some(job) = self.txn.get::<MoveJob>(&key)?
         {
@@ -153,10 +162,12 @@ impl Context<'_> {
                 },
             );
         }
+
         Ok(self.leave_pools(id, stored, &left)?)
     }
 
-    /// Stores a file without some of its pools. Copies of its chunk lists take over its references there, and are released.
+    /// Removes a file from the pools in `left`. The file still needs its chunk lists, so its
+    /// references in those pools are released through orphaned copies of the lists.
     pub(crate) fn leave_pools(
         &mut self,
         id: &FileId,
@@ -173,12 +184,14 @@ impl Context<'_> {
             let copy = self.store_list(&ids);
             self.orphan_list(copy, chunks, left)?;
         }
+
         stored.record.pools.retain(|pool| !left.contains(pool));
         self.txn.put(keys::file(id), &stored);
         Ok(())
     }
 
-    /// Makes a bucket need a file in its own pool again, because the content was uploaded again.
+    /// Resets a file's placement for `bucket` to the bucket's own pool. Called when the content is
+    /// uploaded again.
     pub(crate) fn forget_placement(
         &mut self,
         id: &FileId,
@@ -191,7 +204,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Notes freed disk space, so that the forecast does not take it for a trend.
+    /// Records freed disk space, so that the capacity forecast does not mistake it for a trend.
     pub(crate) fn count_freed(&mut self, bytes: i64) -> Result<(), StoreError> {
         let Some(key) = self
             .derived
@@ -201,6 +214,7 @@ impl Context<'_> {
         else {
             return Ok(());
         };
+
         let sum = bytes.saturating_add(self.txn.get(&key)?.unwrap_or(0));
         self.txn.put(key, &sum);
         Ok(())

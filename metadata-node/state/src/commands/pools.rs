@@ -36,6 +36,7 @@ impl Context<'_> {
                 .hint("try again")
                 .into());
         }
+
         self.derived.counters.next_pool += 1;
         let id = PoolId(self.derived.counters.next_pool);
         let pool = Pool {
@@ -52,6 +53,7 @@ impl Context<'_> {
                 ..PgRow::new(slots)
             })
             .collect();
+
         self.txn.put(keys::pool(id), &pool);
         for (number, row) in rows.iter().enumerate() {
             self.txn.put(keys::row(id, PgId(number as u32)), row);
@@ -69,6 +71,7 @@ impl Context<'_> {
         };
         let Pool { id, pg_bits, .. } =
             *self.derived.topology.pool_named(name).ok_or_else(missing)?;
+
         let in_use = |by: String, hint: &str| {
             Err(RpcError::new(
                 ErrorCode::NotEmpty,
@@ -83,6 +86,7 @@ impl Context<'_> {
                 "finish the restore first",
             );
         }
+
         for bucket in self.txn.values::<Bucket>(keys::BUCKETS)? {
             if bucket.pool == id {
                 return in_use(
@@ -102,6 +106,7 @@ impl Context<'_> {
                 );
             }
         }
+
         if let Some(active) = self
             .active_moves()?
             .find(|active| active.request.to.pool == *name)
@@ -111,6 +116,7 @@ impl Context<'_> {
                 "cancel it with `wmall job cancel`",
             );
         }
+
         if let chunks @ 1.. = self
             .derived
             .counters
@@ -123,11 +129,13 @@ impl Context<'_> {
                 "released chunks are deleted after `condemned_grace` (10 minutes by default); if some remain, repeat `wmall bucket move`, and remove files without a name",
             );
         }
+
         self.txn.remove(keys::pool(id));
         for group in (0..1 << pg_bits).map(PgId) {
             self.txn.remove(keys::row(id, group));
             self.txn.remove(keys::group_count(id, group));
         }
+
         self.derived.groups.retain(|(pool, _), _| *pool != id);
         self.derived.tickets.retain(|(_, (pool, _)), _| *pool != id);
         self.derived.counters.pools.remove(&id);
