@@ -56,12 +56,14 @@ impl Drop for Exported {
 }
 
 impl Exported {
+    /// Streams the file as the body of a `Response::Snapshot`.
     pub(crate) async fn send(&self, replier: &mut Replier) -> Result<(), RpcError> {
         let mut file = tokio::fs::File::open(&self.0)
             .await
             .map_err(RpcError::internal)?;
         let length = file.metadata().await.map_err(RpcError::internal)?.len();
         replier.start(Response::Snapshot { length }).await?;
+
         loop {
             let mut part = Vec::with_capacity(PART);
             let read = (&mut file).take(PART as u64).read_to_end(&mut part).await;
@@ -96,12 +98,14 @@ impl Backups {
             (Some(self.snapshots.folder()), false),
             (self.config.as_ref().map(|c| &*c.dir), true),
         ];
+
         for (folder, backup) in folders {
             let Some(folder) = folder else { continue };
             for path in snapshot_files(folder).map_err(RpcError::internal)? {
                 let Ok(meta) = fs::metadata(&path) else {
                     continue;
                 };
+
                 let written = meta
                     .modified()
                     .ok()
@@ -130,12 +134,14 @@ pub(crate) fn snapshot_files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(paths),
         entries => entries?,
     };
+
     for entry in entries {
         let path = entry?.path();
         if path.extension().is_some_and(|e| e == "snap") {
             paths.push(path);
         }
     }
+
     paths.sort();
     Ok(paths)
 }
@@ -158,12 +164,14 @@ pub(crate) async fn run(
     let every = Duration::from_millis(config.every_ms.max(1000));
     let every_ms = every.as_millis() as u64;
     watch.begin(every_ms);
+
     let mut tried = Instant::now();
     let mut failed = false;
     let mut last = None;
     let mut next = Instant::now();
     loop {
         tokio::time::sleep(POLL_INTERVAL.min(every)).await;
+
         let folder = config.dir.clone();
         let own = member.clone();
         let looking = wmall_tasks::blocking(move || newest_of(&folder, &own));
@@ -172,6 +180,7 @@ pub(crate) async fn run(
             .map_err(|e| e.to_string())
             .and_then(|newest| newest.map_err(|e| e.to_string()));
         watch.looked(newest.clone());
+
         if next <= Instant::now() {
             let begun = Instant::now();
             let task = wmall_traces::task("backup verification", None, None);
@@ -180,6 +189,7 @@ pub(crate) async fn run(
                 .await;
             next = Instant::now() + begun.elapsed() * VERIFY_PAUSE_FACTOR;
         }
+
         let since_try = (tried.elapsed().as_millis() as u64, failed);
         let is_due = watch::is_due(
             every_ms,
@@ -190,6 +200,7 @@ pub(crate) async fn run(
         if !is_due || clock.is_pending() {
             continue;
         }
+
         let config = config.clone();
         let member = member.clone();
         let state = state.clone();
@@ -202,6 +213,7 @@ pub(crate) async fn run(
         let written = written
             .map_err(|e| e.to_string())
             .and_then(|w| w.map_err(|e| shown(&e)));
+
         tried = Instant::now();
         failed = written.is_err();
         match &written {
@@ -248,6 +260,7 @@ async fn read_back(
         Some((files, checked))
     });
     let (files, checked) = reading.await.ok()??;
+
     let name = |file: &PathBuf| {
         file.file_name()
             .unwrap_or_default()
@@ -255,6 +268,7 @@ async fn read_back(
             .into_owned()
     };
     watch.retain(|damaged| files.iter().any(|file| name(file) == damaged));
+
     let (outcome, file) = checked?;
     // A file that has disappeared in the meantime was pruned, not damaged.
     if outcome.is_ok() || file.exists() {
@@ -324,6 +338,7 @@ fn backup_once(
 ) -> Result<PathBuf, SnapshotError> {
     let local = Exported(snapshots.exporting(wmall_runtime::random::bytes()));
     snapshots.write(state, &local.0)?;
+
     fs::create_dir_all(&config.dir)?;
     let temporary = config.dir.join(format!("{member}.new"));
     let written = copy(&local.0, &temporary)
@@ -331,6 +346,7 @@ fn backup_once(
         .and_then(|()| snapshots.check(&temporary));
     // On a full volume, a partial file would take up space that the next attempt needs.
     let meta = written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
+
     let index = meta.last_log_id.map_or(0, |id| id.index);
     // Name the file by cluster time. If this member's own clock had been wrong for a while, the newest file
     // could sort as the oldest.
@@ -339,6 +355,7 @@ fn backup_once(
     let path = config.dir.join(name);
     fs::rename(&temporary, &path)?;
     File::open(&config.dir)?.sync_all()?;
+
     let files = snapshot_files(&config.dir)?;
     for old in files_to_prune(&files, config.keep.max(1)) {
         // Another member that shares the directory may have deleted it already.
@@ -401,13 +418,16 @@ pub async fn restore(
         }
         .into());
     }
+
     crate::init::ask_others(config).await?;
     crate::init::prepare(config)?;
+
     let folder = &config.raw.data_dir;
     let snapshots =
         SnapshotFolder::open(&folder.join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
     let state = State::open(crate::view::anew(&folder.join("view"))?)?;
     let meta = snapshots.restore(file, &state)?;
+
     let member = |m: &crate::config::MemberEntry| {
         let incarnation = Born::restored(m.id, life).incarnation;
         (
@@ -427,6 +447,7 @@ pub async fn restore(
         nodes: members,
     })?;
     snapshots.save(&state)?;
+
     // New elections must use terms above that of the snapshot's last entry.
     let mut log = LogStore::open(
         &folder.join("raft"),
@@ -438,12 +459,14 @@ pub async fn restore(
     log.save_vote(&Vote::new(term, config.id))
         .await
         .map_err(|e| RestoreError::Vote(e.to_string()))?;
+
     // Start the log after the snapshot, so that a state database older than the snapshot is not trusted.
     if let Some(last) = meta.last_log_id {
         log.purge(last)
             .await
             .map_err(|e| RestoreError::Vote(e.to_string()))?;
     }
+
     crate::init::finish(config, Born::restored(config.id, life))?;
     Ok((summary, life))
 }
@@ -463,6 +486,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let newest = |member| newest_of(folder.path(), member).ok();
         assert_eq!(newest("metadata-1"), Some(None));
+
         for (at, member) in [
             (7, "metadata-1"),
             (9, "metadata-1"),
@@ -478,6 +502,7 @@ mod tests {
             .unwrap();
         }
         std::fs::write(folder.path().join("metadata-1.new"), "x").unwrap();
+
         assert_eq!(
             (newest("metadata-1"), newest("metadata-3")),
             (Some(Some(9)), Some(None))
@@ -504,6 +529,7 @@ mod tests {
             reserve_bytes: 0,
         };
         let files = |dir: &Path| fs::read_dir(dir).unwrap().count();
+
         let path = backup_once(&config("backups"), "metadata-1", (&state, &snapshots), 7).unwrap();
         assert!(snapshots.check(&path).is_ok());
         assert_eq!(
@@ -513,6 +539,7 @@ mod tests {
             ),
             (1, 0)
         );
+
         // Unwritable directories: a file is in place of the directory, or a directory in place of the
         // temporary file.
         fs::write(folder.path().join("file"), "x").unwrap();
@@ -534,6 +561,7 @@ mod tests {
             file(4, "m-3"),
             file(5, "m-3"),
         ];
+
         assert_eq!(files_to_prune(&files, 2), [&files[1]]);
         assert_eq!(files_to_prune(&files, 9), Vec::<&PathBuf>::new());
         assert_eq!(newest_of(Path::new("/nowhere"), "m-1").unwrap(), None);

@@ -54,6 +54,7 @@ fn judge(
         }
         lives.insert(name, incarnation);
     }
+
     let silent: Vec<NodeName> = others
         .iter()
         .filter(|name| !lives.contains_key(*name))
@@ -76,6 +77,7 @@ pub(crate) async fn begin(
 ) -> Result<(), NotAMember> {
     let others = crate::init::other_first_members(config);
     let names: Vec<NodeName> = others.iter().map(|(name, _)| name.clone()).collect();
+
     let mut said = Instant::now();
     while log.is_pristine() {
         let answers = hello_all(endpoint, born, &others, ROUND).await;
@@ -96,6 +98,7 @@ pub(crate) async fn begin(
             }
             Verdict::Wait(_) => {}
         }
+
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())
@@ -119,6 +122,7 @@ async fn initialize(
         )
     };
     let members: BTreeMap<u64, Member> = config.raw.members.iter().map(member).collect();
+
     match raft.initialize(members).await {
         // `NotAllowed` means that another initial member bootstrapped the cluster first.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
@@ -161,17 +165,21 @@ mod tests {
         };
         let others = [name(1), name(3)];
         let judge = |answers| judge(born, &others, answers);
+
         assert_eq!(judge(vec![fresh(1)]), Ok(Verdict::Wait(vec![name(3)])));
+
         let lives = BTreeMap::from([
             (name(1), Incarnation([1; 16])),
             (name(3), Incarnation([3; 16])),
         ]);
         assert_eq!(judge(vec![fresh(1), fresh(3)]), Ok(Verdict::Begin(lives)));
+
         let by = "metadata-3".to_string();
         assert_eq!(
             judge(vec![fresh(1), knows(3, &[(1, 1), (2, 2), (3, 3)])]),
             Ok(Verdict::Follow)
         );
+
         let replaced = NotAMember::Replaced {
             id: 2,
             by: by.clone(),
@@ -180,6 +188,7 @@ mod tests {
             judge(vec![fresh(1), knows(3, &[(1, 1), (2, 9), (3, 3)])]),
             Err(replaced)
         );
+
         let stranger = NotAMember::Stranger { id: 2, by };
         assert_eq!(
             judge(vec![fresh(1), knows(3, &[(1, 1), (3, 3)])]),

@@ -24,6 +24,7 @@ pub(crate) struct Born {
     pub(crate) incarnation: Incarnation,
 }
 
+/// The contents of `born.json`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Record {
@@ -62,6 +63,7 @@ impl Born {
         hasher.update(&id.to_le_bytes());
         let mut incarnation = [0; 16];
         hasher.finalize_xof().fill(&mut incarnation);
+
         Self {
             id,
             incarnation: Incarnation(incarnation),
@@ -74,6 +76,7 @@ impl Born {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             read => read?,
         };
+
         let record: Record = serde_json::from_slice(&bytes)?;
         if record.version != VERSION || record.role != Role::Metadata {
             let found = format!(
@@ -82,6 +85,7 @@ impl Born {
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, found));
         }
+
         Ok(Some(Self {
             id: record.id,
             incarnation: record.incarnation,
@@ -111,15 +115,18 @@ mod tests {
     fn a_record_is_read_as_it_was_written_and_another_version_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(Born::load(folder.path()).unwrap(), None);
+
         let born = Born::new(7);
         born.save(folder.path()).unwrap();
         assert_eq!(Born::load(folder.path()).unwrap(), Some(born));
+
         let path = folder.path().join(FILE);
         let text = fs::read_to_string(&path)
             .unwrap()
             .replace("\"version\":2", "\"version\":1");
         fs::write(&path, text).unwrap();
         assert!(Born::load(folder.path()).is_err());
+
         let of = |id, life: u8| Born::restored(id, Incarnation([life; 16])).incarnation;
         assert_eq!(of(1, 7), of(1, 7));
         assert!(of(1, 7) != of(2, 7) && of(1, 7) != of(1, 8));

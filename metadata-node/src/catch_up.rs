@@ -34,6 +34,7 @@ pub(crate) async fn fetch_snapshot(
         purged,
         "no local snapshot covers the purged part of the Raft log; fetching a snapshot from the leader"
     );
+
     let members = Members::new(endpoint.clone(), others);
     loop {
         let fetched = fetch_once(&members, snapshots).await;
@@ -49,6 +50,7 @@ pub(crate) async fn fetch_snapshot(
             );
             return;
         }
+
         let error = fetched.err().map_or_else(
             || "the snapshot does not cover the purged part of the log".into(),
             |e| e.to_string(),
@@ -74,6 +76,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
             "unexpected response to a snapshot request",
         ));
     };
+
     let path = snapshots.receiving();
     let options = File::options()
         .read(true)
@@ -82,6 +85,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         .truncate(true)
         .open(path);
     let mut file = options.map_err(RpcError::internal)?;
+
     let mut received = 0;
     let receiving = async {
         while let Some(part) = reply.body.next().await? {
@@ -99,6 +103,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
     progress::timeout(DOWNLOAD_TIMEOUT, receiving)
         .await
         .map_err(late)??;
+
     if received != length {
         let reason = format!("the snapshot download ended after {received} of {length} bytes");
         return Err(RpcError::new(ErrorCode::Unreachable, reason));

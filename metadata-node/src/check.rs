@@ -17,6 +17,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     let raw = &config.raw;
     check_identity(config, &Identity::load(&raw.identity_dir)?)?;
     Issuer::load(&raw.identity_dir)?;
+
     listeners::check([
         ("listen", Some(raw.listen)),
         ("join_listen", raw.join_listen),
@@ -28,6 +29,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
             raw.dashboard.as_ref().map(|dashboard| dashboard.listen),
         ),
     ])?;
+
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
     if let Some(dashboard) = &raw.dashboard {
         dashboard.tls.clone().map(Tls::new).transpose()?;
@@ -37,6 +39,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
             .map(|chain| Network::open(chain, Default::default()))
             .transpose()?;
     }
+
     Ok(load_born(config)?.is_some())
 }
 

@@ -267,6 +267,7 @@ impl Config {
         raw.dashboard
             .iter_mut()
             .for_each(|dashboard| dashboard.beside(path));
+
         raw.validate().map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why,
@@ -317,15 +318,18 @@ impl RawConfig {
                 self.members.len()
             ));
         }
+
         let mut ids: Vec<u64> = self.members.iter().map(|m| m.id).collect();
         ids.sort_unstable();
         ids.dedup();
         if ids.len() != self.members.len() {
             return Err("two entries in `members` have the same id".into());
         }
+
         let own = self.members.iter().find(|m| m.name == self.name);
         let own =
             own.ok_or_else(|| format!("`members` does not include this node, {}", self.name))?;
+
         if self.suspect_after_ms < 1000 || self.down_after_ms < self.suspect_after_ms {
             return Err(
                 "`suspect_after` must be at least 1s, and `down_after` must be at least `suspect_after`"
@@ -338,11 +342,13 @@ impl RawConfig {
                     .into(),
             );
         }
+
         if let Some(level) = self.first_feature_level {
             Release::own()
                 .check(&self.name, level)
                 .map_err(|refused| refused.reason)?;
         }
+
         if self.upload_grace_ms < 1000 {
             return Err("`upload_grace` must be at least 1s".into());
         }
@@ -356,9 +362,11 @@ impl RawConfig {
                 return Err(format!("`{what}` must be between {least} and {most}"));
             }
         }
+
         self.dashboard
             .as_ref()
             .map_or(Ok(()), DashboardConfig::check)?;
+
         let id = own.id;
         let address = self
             .advertise
@@ -369,9 +377,11 @@ impl RawConfig {
         for other in self.members.iter().map(|m| &m.address).chain(seeds) {
             check_dialled("members", other)?;
         }
+
         if self.join_listen == Some(self.listen) {
             return Err("`join_listen` must differ from `listen`".into());
         }
+
         // If `join_listen` is a wildcard address, advertise the RPC host with the join port.
         let join_address = self.join_advertise.clone().or_else(|| {
             let bound = Address::from(self.join_listen?);
@@ -384,6 +394,7 @@ impl RawConfig {
         if let Some(join) = &join_address {
             check_dialled("join_advertise", join)?;
         }
+
         Ok(Config {
             id,
             address,
@@ -402,6 +413,7 @@ impl RawConfig {
     }
 }
 
+/// Rejects an address that other nodes cannot connect to. `key` names the setting in the error.
 fn check_dialled(key: &str, address: &Address) -> Result<(), String> {
     if address.can_be_dialled() {
         return Ok(());

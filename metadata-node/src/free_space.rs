@@ -44,6 +44,7 @@ pub(crate) async fn watch_data(
             if !ballast.relieve() {
                 ballast.restore();
             }
+
             let room = room(&folder, &folder.join("snapshots"), config.reserve_bytes)?;
             // The ballast file can be released, so it counts as free space.
             Some(VolumeRoom {
@@ -51,6 +52,7 @@ pub(crate) async fn watch_data(
                 ..room
             })
         };
+
         let data = wmall_tasks::blocking(looking).await.unwrap_or_default();
         volumes.measure(|own| own.data = data);
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -78,6 +80,7 @@ fn room(folder: &Path, snapshots: &Path, reserve_bytes: u64) -> Option<VolumeRoo
     let next = newest
         .and_then(|path| std::fs::metadata(path).ok())
         .map_or(0, |meta| meta.len());
+
     Some(VolumeRoom {
         free_bytes,
         bound_bytes: reserve_bytes.saturating_add(next),
@@ -94,6 +97,7 @@ mod tests {
         let snapshots = folder.path().join("snapshots");
         let bound = || room(folder.path(), &snapshots, 1000).unwrap().bound_bytes;
         assert_eq!(bound(), 1000);
+
         std::fs::create_dir(&snapshots).unwrap();
         std::fs::write(snapshots.join("1.snap"), [0; 70]).unwrap();
         std::fs::write(snapshots.join("2.snap"), [0; 50]).unwrap();

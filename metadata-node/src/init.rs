@@ -113,9 +113,11 @@ pub(crate) async fn ask_others(config: &Config) -> Result<(), InitError> {
     if others.is_empty() {
         return Ok(());
     }
+
     let endpoint = Endpoint::client(&Identity::load(&config.raw.identity_dir)?)?;
     let answers = hello_all(&endpoint, Born::new(config.id), &others, ASKING).await;
     endpoint.close().await;
+
     for (name, (_, known)) in answers {
         let Some(known) = known else { continue };
         let joins = config.raw.join && known.members.iter().all(|(id, _)| *id != config.id);
@@ -138,6 +140,7 @@ pub(crate) fn prepare(config: &Config) -> Result<(), InitError> {
         path: folder.display().to_string(),
         source,
     };
+
     fs::create_dir_all(folder).map_err(failed)?;
     if fs::read_dir(folder).map_err(failed)?.next().is_some() {
         return Err(InitError::NotEmpty(folder.display().to_string()));

@@ -97,6 +97,7 @@ impl Enrollment {
         let id = TokenId::of(&secret);
         self.reads.wait().await?;
         let map_version = self.state.topology().version;
+
         // Check the token before proposing, so that an unauthenticated peer cannot grow the Raft log.
         let key = ChunkId::of(&wmall_transport::requested_key(&csr)?).0;
         let asker = (name.clone(), key);
@@ -114,6 +115,7 @@ impl Enrollment {
         let Some(token) = token.filter(good) else {
             return Err(bad_token("the token is unknown or has expired".into()));
         };
+
         self.proposer
             .propose(
                 None,
@@ -129,6 +131,7 @@ impl Enrollment {
             token = %id, role = %token.role, %name,
             "join token redeemed"
         );
+
         self.issue(token.role, name, &csr, map_version)
     }
 
@@ -140,6 +143,7 @@ impl Enrollment {
     ) -> Result<IssuedCertificate, RpcError> {
         // Confirm leadership first: a partitioned member may have missed a revocation.
         self.reads.wait().await?;
+
         // The certificate may have been revoked since the connection was accepted. Renewal must not undo
         // that.
         let topology = self.state.topology();
@@ -149,6 +153,7 @@ impl Enrollment {
                 "the certificate was revoked",
             ));
         }
+
         self.issue(peer.role, peer.node.clone(), csr, topology.version)
     }
 
@@ -170,6 +175,7 @@ impl Enrollment {
             let reason = format!("metadata node {node} was permanently revoked");
             return Err(RpcError::new(ErrorCode::Denied, reason).hint("choose another name"));
         }
+
         let lifetime = self.lifetimes.of(role);
         self.issuer.answer(
             csr,

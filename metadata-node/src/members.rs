@@ -38,7 +38,8 @@ pub(crate) struct Members {
 
 impl Members {
     pub(crate) async fn change(&self, command: MemberCommand) -> Result<Response, RpcError> {
-        // Replication to other members postpones the timeout below.
+        // Retries need their own deadline, because replication to other members keeps postponing
+        // the progress timeout below.
         let retry_until = std::time::Instant::now() + 2 * CATCH_UP;
         let changing = async {
             loop {
@@ -74,6 +75,7 @@ impl Members {
                 }
             }
         };
+
         let late = |_| {
             RpcError::new(
                 ErrorCode::Timeout,
@@ -136,6 +138,7 @@ impl Members {
             );
             return Err(RpcError::new(ErrorCode::AlreadyExists, reason));
         }
+
         let twin = |(i, m): &&(u64, Member)| {
             *i != id && (m.name == member.name || m.address == member.address)
         };
@@ -150,6 +153,7 @@ impl Members {
                 )),
             );
         }
+
         // An interrupted attempt may already have added this node as a learner.
         if present.iter().filter(|(other, _)| *other != id).count() > MAX_MEMBERS {
             let reason = format!(
@@ -158,6 +162,7 @@ impl Members {
             );
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
+
         member.incarnation = match present.iter().find(|(i, _)| *i == id) {
             // Resume an earlier attempt to add this node that was interrupted.
             Some((_, same)) => same.incarnation,
@@ -168,7 +173,9 @@ impl Members {
                 self.peers.greet(&target, level, HELLO_TIMEOUT).await?
             }
         };
-        // Each membership entry makes openraft send a snapshot from its start again.
+
+        // Add the learner only once, because each membership entry makes openraft restart a
+        // snapshot transfer.
         if present.iter().all(|(other, _)| *other != id) {
             let added = self
                 .raft
@@ -183,6 +190,7 @@ impl Members {
                 .await;
         }
         wait_for_learner(&self.raft, id).await?;
+
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
         self.raft
             .change_membership(change, false)
@@ -205,6 +213,7 @@ impl Members {
         if member.address == to.address {
             return Ok(Response::Done);
         }
+
         let moved = Member {
             address: to.address.clone(),
             ..member.clone()
@@ -229,6 +238,7 @@ impl Members {
                 "the last member can't be removed",
             ));
         }
+
         // A member that never caught up is still a learner and needs a different membership change.
         let voter = {
             let metrics = self.raft.metrics();
@@ -245,6 +255,7 @@ impl Members {
         } else {
             ChangeMembers::RemoveNodes(ids)
         };
+
         self.raft
             .change_membership(change, false)
             .await

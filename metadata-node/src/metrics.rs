@@ -188,6 +188,7 @@ impl ClusterMetrics {
     pub(crate) fn show(&self, status: &ClusterStatus, margins: &Margins) {
         self.show_parts(status, margins);
         set(&self.level, status.feature_level.into());
+
         for grade in Grade::ALL {
             set(
                 &self.chunks.with_label_values(&[grade.as_str()]),
@@ -202,6 +203,7 @@ impl ClusterMetrics {
                 .count() as u64;
             set(&self.nodes.with_label_values(&[state.as_str()]), nodes);
         }
+
         set(&self.tickets, status.tickets);
         let repair = &status.repair;
         for (state, slots) in [
@@ -212,12 +214,14 @@ impl ClusterMetrics {
             set(&self.slots.with_label_values(&[state]), slots);
         }
         set(&self.moving, repair.moving);
+
         let alarm_ms = status
             .forecast
             .as_ref()
             .and_then(|forecast| forecast.alarm_in_ms(status.now_ms));
         self.alarm
             .set(alarm_ms.map_or(f64::INFINITY, |ms| ms as f64 / 1e3));
+
         let capacity = &status.capacity;
         self.ratio.set(capacity.ratio_ppm as f64 / 1e6);
         for (kind, bytes) in CAPACITY
@@ -226,16 +230,19 @@ impl ClusterMetrics {
         {
             set(&self.capacity.with_label_values(&[kind]), bytes);
         }
+
         set(&self.files, status.files);
         set(&self.bytes, status.chunk_bytes);
         for (state, jobs) in [("running", status.jobs), ("paused", status.jobs_paused)] {
             set(&self.jobs.with_label_values(&[state]), jobs);
         }
+
         let disks = status.nodes.iter().flat_map(|node| &node.disks);
         set(
             &self.quarantined,
             disks.filter(|disk| disk.quarantined).count() as u64,
         );
+
         let silent = status
             .members
             .iter()
@@ -285,6 +292,7 @@ impl ClusterMetrics {
             .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
             .chain([(wmall_client_light::BACKING_UNREACHABLE, Severity::Warning)])
             .filter(|_| of_chain.is_some());
+
         for (code, severity) in TABLE
             .iter()
             .chain([&TOO_FEW_NODES])
@@ -297,6 +305,7 @@ impl ClusterMetrics {
                 .with_label_values(&[code, severity_name(severity)])
                 .set(i64::from(is_broken));
         }
+
         for code in finding_codes() {
             let is_muted = status.mutes.iter().any(|mute| mute.code == code);
             self.muted
@@ -320,12 +329,14 @@ impl ClusterMetrics {
                 }
             }
         }
+
         self.clocks.reset();
         for clock in &status.clocks {
             self.clocks
                 .with_label_values(&[clock.name.as_str()])
                 .set(clock.off_ms as f64 / 1e3);
         }
+
         self.margins.reset();
         for ((pool, margin), chunks) in margins {
             let Some(pool) = status.pools.iter().find(|known| known.id == *pool) else {
@@ -335,6 +346,7 @@ impl ClusterMetrics {
             let labels = [pool.name.as_str(), &pool.scheme.to_string(), &margin];
             set(&self.margins.with_label_values(&labels), *chunks);
         }
+
         for (name, ratio) in RATIOS {
             let mut crossings = status
                 .forecast

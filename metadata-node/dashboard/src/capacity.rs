@@ -32,6 +32,7 @@ struct PlanForm<'a> {
     error: Option<&'a String>,
 }
 
+/// Renders the advice on how many nodes to add.
 fn advice(parts: &Parts) -> String {
     parts
         .to_add
@@ -67,6 +68,7 @@ fn history_chart(records: &[UsageRecord], head: Head<'_>) -> String {
     } else {
         ("GiB", 30)
     };
+
     let past = records
         .iter()
         .map(|record| (record.at_ms, [record.needed_bytes, record.total_bytes]));
@@ -120,6 +122,8 @@ pub fn capacity_page(head: Head<'_>, usage: &Usage, history: &[UsageRecord]) -> 
     })
 }
 
+/// Returns the inputs of the planning form, with the submitted values and with examples taken from
+/// this cluster.
 fn inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<Input<'a>> {
     let first = head.status.nodes.first();
     let node = first.map_or("data-1", |node| node.name.as_str());
@@ -149,6 +153,7 @@ fn inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<Input<'a>> 
         ),
         ("node-size", word("Size of new nodes"), "16T".into()),
     ];
+
     let value_of = |option| {
         fields
             .iter()
@@ -164,7 +169,8 @@ fn inputs<'a>(head: Head<'_>, fields: &'a [(String, String)]) -> Vec<Input<'a>> 
     .into()
 }
 
-/// Renders the form for a plan, with its outcome, its error, or else the cluster as it is. Internal and unstable.
+/// Renders the planning form with the plan's outcome or error. If no plan was submitted, shows the
+/// cluster's current capacity. Internal and unstable.
 pub fn plan_page(
     head: Head<'_>,
     usage: &Usage,
@@ -214,6 +220,7 @@ pub fn plan_page(
             cards += &(pools(parts) + &zones_and_disks(parts));
         }
     }
+
     render(&Page {
         title: word("Planning"),
         head,

@@ -83,6 +83,7 @@ impl ChainSection {
                 .filter_map(|validator| validator.answer.as_ref())
         };
         let most = |height: fn(&ValidatorAnswer) -> u64| answers().map(height).max().unwrap_or(0);
+
         Self {
             height: most(|answer| answer.height),
             final_height: most(|answer| answer.final_height),
@@ -104,11 +105,13 @@ fn row(validator: &Validator) -> ValidatorRow {
             connected: "-".into(),
         };
     };
+
     let (icon, class) = match answer.state.as_str() {
         "active" | "watching" => ("●", "stable"),
         "diverged" | "forked" => ("◆", "danger"),
         _ => ("▲", "warning"),
     };
+
     ValidatorRow {
         name: validator.name.clone(),
         seat: answer

@@ -14,13 +14,18 @@ const MIN_SPAN_MS: u64 = 300_000;
 #[derive(Template)]
 #[template(path = "chart.html")]
 struct Chart {
+    /// The points of the history line.
     past: String,
+    /// The point of the current ratio, where history and forecast meet.
     here: String,
+    /// The points of the forecast line. Empty if there is no forecast.
     ahead: String,
     since: String,
     description: String,
 }
 
+/// Renders the chart. `history` holds pairs of a Unix time in milliseconds and a ratio in
+/// millionths, oldest first.
 pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
     let ClusterStatus {
         capacity,
@@ -47,7 +52,8 @@ pub(crate) fn ratio(history: &[(u64, u64)], status: &ClusterStatus) -> String {
         ))
     });
 
-    // The line leads to the next threshold on its forecast date, which allows for lifecycle rules.
+    // Aim the line at the next threshold on its forecast date, because that date takes lifecycle
+    // rules into account.
     let end = forecast.as_ref().map(|forecast| {
         let next = forecast
             .crossings

@@ -70,6 +70,7 @@ pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
     let count = record.chunk_count();
     let (nodes, edges, height) = draw(facts, count);
     let shown = facts.file.first + facts.chunks.len() as u64;
+
     let rows = facts
         .chunks
         .iter()
@@ -85,6 +86,7 @@ pub fn file_page(head: Head<'_>, facts: &FileFacts<'_>) -> String {
         icon: view.as_ref().map_or("?", |v| icon(v.grade)),
         holders: view.as_ref().map_or_else(String::new, holders),
     };
+
     render(&Page {
         title: facts.file.id.to_string(),
         head,
@@ -122,9 +124,11 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
     if leaves == 0 || facts.file.first > 0 {
         return (nodes, edges, 0.0);
     }
+
     let step = WIDTH / leaves as f64;
     let depth = leaves.next_power_of_two().trailing_zeros() as f64;
     let height = TOP + LEVEL * depth;
+
     let place = |range: std::ops::Range<usize>, level: f64, nodes: &mut Vec<Node>| {
         let x = step * (range.start + range.end) as f64 / 2.0;
         let y = if range.len() == 1 {
@@ -139,6 +143,7 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
             1 => (grade.unwrap_or("unknown"), range.start.to_string()),
             _ => ("inner", String::new()),
         };
+
         nodes.push(Node {
             x: format!("{x:.1}"),
             y: format!("{y:.1}"),
@@ -147,6 +152,7 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
         });
         (x, y)
     };
+
     let mut open = vec![(0..leaves, 0.0, None::<(f64, f64)>)];
     while let Some((range, level, above)) = open.pop() {
         let (x, y) = place(range.clone(), level, &mut nodes);
@@ -159,17 +165,20 @@ fn draw(facts: &FileFacts<'_>, count: u64) -> (Vec<Node>, Vec<Edge>, f64) {
                 y2: text(y),
             });
         }
+
         if range.len() > 1 {
             let left = range.len().next_power_of_two() / 2;
             open.push((range.start..range.start + left, level + 1.0, Some((x, y))));
             open.push((range.start + left..range.end, level + 1.0, Some((x, y))));
         }
     }
+
     // If the file has more chunks than are drawn, this node is not the real root.
     if count > leaves as u64
         && let Some(root) = nodes.first_mut()
     {
         root.label = "…".into();
     }
+
     (nodes, edges, height + 24.0)
 }

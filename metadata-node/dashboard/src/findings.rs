@@ -1,4 +1,4 @@
-//! The verdict, and the trees of findings.
+//! Renders the one-sentence health verdict, and the findings grouped by root cause.
 
 use askama::Template;
 use wmall_insight::diagnosis::{Diagnosed, Tree};
@@ -54,7 +54,8 @@ struct Findings<'a> {
 }
 
 impl Findings<'_> {
-    /// Returns a finding's translated title with its subjects. Its own description is always in English.
+    /// Returns a finding's translated title with its subjects. The finding's description is always
+    /// in English.
     fn title(one: &Diagnosed) -> Option<String> {
         let title = translation(one.finding.code)?;
         let subjects = if one.cause.is_none() {

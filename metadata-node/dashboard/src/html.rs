@@ -12,7 +12,8 @@ struct Grid<'a> {
     link: Option<&'a str>,
 }
 
-/// Renders a table, or nothing if it has no rows. With `link`, each first cell leads to that path plus its text.
+/// Renders a table, or nothing if it has no rows. With `link`, the first cell of each row links to
+/// that path followed by the cell's text.
 pub(crate) fn table(table: &Table, link: Option<&str>) -> String {
     render(&Grid { table, link })
 }
@@ -43,7 +44,8 @@ struct Section<'a> {
     html: &'a str,
 }
 
-/// Renders a card. An empty one is hidden, and stays in the page for live updates.
+/// Renders a card. An empty card is hidden, but stays in the page so that a live update can fill
+/// it.
 pub(crate) fn section(id: &str, title: &str, html: &str) -> String {
     render(&Section { id, title, html })
 }

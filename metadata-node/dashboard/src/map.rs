@@ -1,4 +1,4 @@
-//! The map of zones, nodes and disks. Each disk is a bar that is as high as the disk is full.
+//! The map of zones, nodes and disks. Each disk is a bar whose height shows how full the disk is.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::{render, word};
 const MAX_LABELS: usize = 14;
 /// The width of a bar in pixels, unless the map is dense.
 const BAR_WIDTH: usize = 14;
-/// The pixels that all bars of a dense map share.
+/// The total width in pixels of all bars in a dense map.
 const DENSE_WIDTH: usize = 2400;
 
 struct Bar {
@@ -69,6 +69,7 @@ pub(crate) fn map(status: &ClusterStatus, usage: &[DiskUsage]) -> String {
             .iter()
             .map(|disk| ((&disk.node, &disk.name), disk.fill.ratio_ppm)),
     );
+
     let mut zones = BTreeMap::<&str, Vec<Tile>>::new();
     for node in &status.nodes {
         let bars = Vec::from_iter(node.disks.iter().map(|disk| {
@@ -82,6 +83,7 @@ pub(crate) fn map(status: &ClusterStatus, usage: &[DiskUsage]) -> String {
                     .unwrap_or(of_pieces),
             )
         }));
+
         let fullest_percent = bars.iter().map(|bar| bar.percent).max().unwrap_or(0);
         zones.entry(node.zone.as_str()).or_default().push(Tile {
             node: node_row(node),

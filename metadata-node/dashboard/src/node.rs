@@ -63,6 +63,7 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
     } else {
         ""
     };
+
     NodeRow {
         name: node.name.to_string(),
         state: format!("{}{maintenance}{draining}", word(node.state.as_str())),
@@ -101,6 +102,7 @@ pub(crate) fn nodes(all: &[NodeStatus]) -> Table {
             address,
         ]
     };
+
     Table::new(
         word("node|state|zone|used|preallocated|missing pieces|address"),
         all.iter().map(row),
@@ -145,6 +147,7 @@ pub fn node_page(head: Head<'_>, name: &str) -> Option<String> {
     let heard = node
         .silent_ms
         .map_or_else(|| tr!("not yet"), |ms| tr!("{} ago", words::span(ms)));
+
     Some(render(&Page {
         title: node.name.to_string(),
         head,

@@ -75,6 +75,7 @@ pub fn bucket_page(
         .last()
         .filter(|_| more)
         .map(|entry| entry.name.to_string());
+
     render(&Objects {
         title: bucket.to_string(),
         head,

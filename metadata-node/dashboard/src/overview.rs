@@ -144,6 +144,7 @@ fn render_overview(
     })
 }
 
+/// Describes how much capacity is in use, and when the capacity alarm is expected.
 fn outlook(status: &ClusterStatus) -> String {
     let capacity = &status.capacity;
     if capacity.lacks_nodes() {
@@ -170,6 +171,7 @@ fn outlook(status: &ClusterStatus) -> String {
             Some([None, Some(early)]) => tr!("The alarm may come on {} at the earliest.", early),
             Some(_) => tr!("The alarm is not in sight."),
         };
+
     tr!(
         "{} needed of {} usable. {}",
         words::bytes(capacity.needed_bytes),

@@ -1,4 +1,5 @@
-//! The processes beside the data nodes: metadata nodes, gateways, mirrors and validators.
+//! Renders the state of the processes other than data nodes: metadata nodes, gateways, mirrors and
+//! validators.
 
 use askama::Template;
 use wmall_insight::progress::MirrorLag;
@@ -26,7 +27,8 @@ struct Services {
     archive_lag: Option<String>,
 }
 
-/// Counts the processes of a role that are well. Returns `None` if the cluster has none.
+/// Counts the healthy processes of a role. Returns `None` if the cluster has no process of that
+/// role.
 fn service(
     section: &'static str,
     name: String,
@@ -39,6 +41,7 @@ fn service(
         _ if well < all.len() => WARNING,
         _ => FINE,
     };
+
     (!all.is_empty()).then(|| Service {
         section,
         name,
@@ -121,6 +124,7 @@ pub(crate) fn members(all: &[MemberStatus]) -> Table {
             .release
             .as_ref()
             .map_or(tr!("unknown"), ToString::to_string);
+
         vec![
             member.name.clone(),
             role,
@@ -130,6 +134,7 @@ pub(crate) fn members(all: &[MemberStatus]) -> Table {
             member.address.clone(),
         ]
     };
+
     Table::new(
         word("node|role|last seen|release|newest backup|address"),
         all.iter().map(row),

@@ -66,11 +66,13 @@ fn overview_shows_the_status_and_loads_nothing_external() {
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
+
     for foreign in [
         "http://", "https://", "<form", " style=", "onclick", "<script>",
     ] {
         assert!(!text.contains(foreign), "{foreign}: {text}");
     }
+
     assert!(!text.contains("role=\"alert\""));
     assert!(page(&status(), &[], 61_000).contains("The status below is 61 s old"));
 }
@@ -151,6 +153,7 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
             validators,
         })
     };
+
     let text = show(Some(&validators[..]));
     for wanted in [
         "block 120, archived up to 100",
@@ -160,6 +163,7 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
     ] {
         assert!(text.contains(wanted), "{wanted}: {text}");
     }
+
     assert!(show(Some(&[])).contains("have not answered yet"));
     assert!(!show(None).contains("id=\"validators\""));
 }
@@ -181,6 +185,7 @@ fn throughput_and_latency_follow_from_two_readings() {
         request_micros: 120_009,
     };
     let readings = [first, second].map(|reading| Traffic { reading });
+
     let charts = traffic::charts(&traffic::intervals(&readings), NOW);
     for (chart, value) in charts
         .iter()

@@ -6,7 +6,7 @@ use wmall_placement::PoolNeed;
 use wmall_proto::PoolId;
 use wmall_proto::insight::{KeptChunks, KeptFor};
 
-/// What some bytes on the disks are.
+/// A category of used disk space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ByteKind {
@@ -57,7 +57,7 @@ pub struct ByteAccount {
     pub deleted_by_ms: Option<u64>,
 }
 
-/// The inputs of the accounts.
+/// The figures from which used disk space is broken down by `ByteKind`.
 pub struct Holdings<'a> {
     pub pools: &'a [(PoolId, PoolNeed)],
     pub kept: &'a KeptChunks,
@@ -70,6 +70,7 @@ pub struct Holdings<'a> {
 }
 
 impl Holdings<'_> {
+    /// Sums the disk space of the chunks that are kept for `reason`, across all pools.
     fn kept_for(&self, kind: ByteKind, reason: KeptFor) -> ByteAccount {
         let mut account = ByteAccount {
             kind,
@@ -91,6 +92,7 @@ impl Holdings<'_> {
         account
     }
 
+    /// Returns one account per `ByteKind`. The accounts add up to `piece_bytes` plus `dead_bytes`.
     pub fn accounts(&self) -> Vec<ByteAccount> {
         let plain = |kind, bytes| ByteAccount {
             kind,
@@ -121,6 +123,7 @@ impl Holdings<'_> {
         let [pieces, dead] = [self.piece_bytes, self.dead_bytes]
             .map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
         let surplus = pieces - all.iter().map(|account| account.bytes).sum::<i64>();
+
         all.extend([
             ByteAccount {
                 kind: ByteKind::Unlisted,

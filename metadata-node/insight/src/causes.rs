@@ -1,4 +1,4 @@
-//! Which finding explains which, and the nodes or disks that each concerns.
+//! Causal relations between health findings, and the nodes or disks that each finding concerns.
 
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::health::{MEMBER_SILENT_MS, UNREACHABLE_CALLS};
@@ -31,8 +31,8 @@ const VALIDATORS: Codes = &[
     "VALIDATOR_LINK_BROKEN",
 ];
 
-/// Consequences, and their possible causes. The first cause that applies counts. `CHUNKS_LOST` has none, so that
-/// a loss always pages.
+/// Pairs of consequences and their possible causes. The first cause that applies is used.
+/// `CHUNKS_LOST` has no cause, so that data loss always pages the operator.
 pub(crate) const CAUSES: &[(Codes, Codes)] = &[
     (CHUNKS, HARDWARE),
     (CHUNKS, &["DELETION_HELD", "CHUNKS_LOST"]),
@@ -95,7 +95,8 @@ pub(crate) fn candidates(code: &str, status: &ClusterStatus) -> Vec<&'static str
         .collect()
 }
 
-/// Returns the number of slots on the disks that a hardware finding has taken away, or `None` if it has taken none.
+/// Returns the number of slots on the disks that the hardware finding `cause` makes unavailable, or
+/// `None` if there are no such disks.
 fn slots_away(cause: &str, status: &ClusterStatus) -> Option<u64> {
     let is_away =
         |node: &NodeStatus| cause != "NODES_IN_MAINTENANCE" || node.state != NodeState::Up;
@@ -103,8 +104,10 @@ fn slots_away(cause: &str, status: &ClusterStatus) -> Option<u64> {
     away.map(|(_, disk)| disk.slots).reduce(u64::saturating_add)
 }
 
-/// Whether a hardware finding takes away something that `code` is about. A disk without slots is still missing as
-/// capacity. It explains missing pieces only while slots move and no other hardware has failed.
+/// Whether the hardware finding `cause` can explain the finding `code`.
+///
+/// An unavailable disk without slots still reduces capacity. Such a disk explains missing pieces
+/// only while slots are moving and no other hardware has failed.
 fn has_effect(cause: &str, code: &str, status: &ClusterStatus) -> bool {
     let failures = || {
         HARDWARE
@@ -119,6 +122,7 @@ fn has_effect(cause: &str, code: &str, status: &ClusterStatus) -> bool {
     }
 }
 
+/// Whether the capacity level would be as high even with the unavailable disks back in service.
 fn is_as_full_with_all_disks(status: &ClusterStatus) -> bool {
     let capacity = &status.capacity;
     let is_missing = |(node, disk): &(&NodeStatus, &DiskStatus)| {
@@ -141,6 +145,7 @@ pub(crate) fn disks(status: &ClusterStatus) -> impl Iterator<Item = (&NodeStatus
         .flat_map(|node| node.disks.iter().map(move |disk| (node, disk)))
 }
 
+/// Whether the finding `code` applies to this disk or its node.
 fn concerns(code: &str, node: &NodeStatus, disk: &DiskStatus) -> bool {
     let is_up = node.state == NodeState::Up;
     match code {

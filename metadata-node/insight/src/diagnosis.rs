@@ -38,7 +38,7 @@ impl Tree {
         [&self.root].into_iter().chain(&self.consequences)
     }
 
-    /// Returns the worst severity in the tree, or `None` if its finding is muted.
+    /// Returns the worst severity among the tree's findings, or `None` if they are all muted.
     pub fn impact(&self) -> Option<Severity> {
         self.all()
             .filter(|one| !one.finding.muted)
@@ -55,6 +55,7 @@ fn subjects(code: &str, survey: &Survey) -> Vec<String> {
     }
 }
 
+/// Returns the direct and indirect consequences of the finding `code`, in depth-first order.
 fn descendants(all: &[Diagnosed], code: &str, depth: usize) -> Vec<Diagnosed> {
     let mut found = Vec::new();
     for child in all.iter().filter(|one| one.cause == Some(code)) {
@@ -67,7 +68,8 @@ fn descendants(all: &[Diagnosed], code: &str, depth: usize) -> Vec<Diagnosed> {
     found
 }
 
-/// Returns the trees, the most harmful first. A muted finding stands alone, so that it hides no other.
+/// Groups findings into trees by root cause, the most harmful tree first. A muted finding forms a
+/// tree of its own, so that it cannot hide other findings.
 pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
     let is_active = |code: &&str| {
         findings
@@ -101,7 +103,7 @@ pub fn diagnose(survey: &Survey, findings: &[Finding]) -> Vec<Tree> {
         });
     }
 
-    // Among equals, a failed component comes before a standing condition.
+    // At equal severity, data loss comes first, then failed components, then ongoing conditions.
     trees.sort_by_key(|tree| {
         let is_loss = tree.root.finding.code == "CHUNKS_LOST";
         Reverse((

@@ -14,13 +14,14 @@ pub(crate) fn overhead(scheme: Scheme) -> f64 {
     scheme.width() as f64 / scheme.needed() as f64
 }
 
+/// A pool with its size, growth and distribution over the disks.
 #[derive(Debug, Clone)]
 pub struct PoolFacts {
     pub pool: Pool,
     /// The size of the pool's chunks, without redundancy.
     pub bytes: u64,
     pub growth_per_day: Option<i64>,
-    /// The number of its slots on each disk.
+    /// The number of the pool's slots on each disk.
     pub slots: BTreeMap<DiskId, u64>,
 }
 
@@ -41,6 +42,7 @@ impl PoolFacts {
     }
 }
 
+/// The disks and pools from which usage reports and capacity plans are computed.
 #[derive(Debug, Clone)]
 pub struct Inventory {
     pub now_ms: u64,
@@ -55,7 +57,8 @@ impl Inventory {
         self.disks.values().cloned().collect()
     }
 
-    /// Returns the pools that have data once the cluster needs `more_bytes` of disk space.
+    /// Returns the size of each non-empty pool after the cluster's disk usage has grown by
+    /// `more_bytes`.
     pub(crate) fn needs(&self, more_bytes: f64) -> Vec<PoolNeed> {
         let grown = self
             .pools
@@ -93,7 +96,7 @@ impl Inventory {
     }
 }
 
-/// The history of usage, with the daily growth that it shows over 30 days.
+/// The usage history, with each pool's and bucket's median daily growth over 30 days.
 #[derive(Debug, Default)]
 pub struct History {
     pub records: Vec<UsageRecord>,

@@ -1,4 +1,4 @@
-//! The language in which texts are produced. `zh.tsv` has each English text with its Simplified Chinese.
+//! Selects the language of reports. `zh.tsv` maps each English text to Simplified Chinese.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ thread_local! {
 }
 
 impl Language {
-    /// Runs `render` with this language in force.
+    /// Runs `render` with this language selected on the current thread.
     pub fn apply<T>(self, render: impl FnOnce() -> T) -> T {
         let before = CURRENT.replace(self);
         let result = render();
@@ -42,7 +42,7 @@ pub fn translation(key: &str) -> Option<&'static str> {
     is_chinese().then(|| CHINESE.get(key).copied()).flatten()
 }
 
-/// Translates a text of the product. Never pass a user's text.
+/// Translates a built-in text into the current language. Never pass text that a user supplied.
 pub fn word(english: &str) -> &str {
     translation(english).unwrap_or(english)
 }

@@ -58,6 +58,7 @@ pub struct MeasuredMove {
     pub growth_per_day: i64,
 }
 
+/// The copy of the cluster to which a scenario's changes are applied.
 struct Draft {
     inventory: Inventory,
     snapshot: Snapshot,
@@ -110,6 +111,7 @@ pub fn check(scenario: &Scenario) -> Result<(), RpcError> {
     if BTreeSet::from_iter(grow.iter().map(|one| &one.pool)).len() < grow.len() {
         return Err(out_of_bounds("the plan gives a pool two rates of growth"));
     }
+
     Ok(())
 }
 
@@ -125,6 +127,7 @@ fn loads(snapshot: &Snapshot) -> BTreeMap<DiskId, u64> {
 }
 
 impl Draft {
+    /// Returns the matching disks, or a `NotFound` error about `what` if there are none.
     fn disks_where(
         &self,
         what: String,
@@ -146,6 +149,7 @@ impl Draft {
         }
     }
 
+    /// Returns the disks named by `place`, which is `NODE` or `NODE/DISK`.
     fn disks_at(&self, place: &str) -> Result<Vec<DiskId>, RpcError> {
         self.disks_where(
             format!("data node or disk named {place:?}"),
@@ -156,6 +160,7 @@ impl Draft {
         )
     }
 
+    /// Returns the named pool, or the largest pool if `name` is `None`.
     fn pool(&mut self, name: Option<&PoolName>) -> Result<&mut PoolFacts, RpcError> {
         let pools = self.inventory.pools.iter_mut().rev();
         let found = pools
@@ -165,6 +170,7 @@ impl Draft {
         found.ok_or_else(|| RpcError::not_found(what).hint("`wmall pool ls` lists the pools"))
     }
 
+    /// Marks the scenario's disks as draining or down, and counts the content that would be lost.
     fn take_away(&mut self, scenario: &Scenario) -> Result<(), RpcError> {
         for place in &scenario.remove {
             for id in self.disks_at(place)? {
@@ -182,6 +188,7 @@ impl Draft {
         for zone in &scenario.lose_zones {
             lost.extend(self.disks_where(format!("zone named {zone}"), |disk| disk.zone == *zone)?);
         }
+
         for id in &lost {
             self.snapshot
                 .disks
@@ -217,6 +224,7 @@ impl Draft {
                 self.transfers.lost_bytes += group.slot_bytes * group.needed as u64;
             }
         }
+
         Ok(())
     }
 
@@ -232,12 +240,14 @@ impl Draft {
             {
                 self.transfers.new_zones.insert(nodes.place.clone());
             }
+
             for _ in 0..nodes.count {
                 let name = NodeName::new(format!("planned-{}", new.len() + 1))
                     .map_err(RpcError::internal)?;
                 new.push((name, nodes.place.clone(), nodes.bytes));
             }
         }
+
         for disks in &scenario.add_disks {
             let zone = &self.inventory.disks[&self.disks_at(disks.place.as_str())?[0]].zone;
             new.extend((0..disks.count).map(|_| (disks.place.clone(), zone.clone(), disks.bytes)));
@@ -323,6 +333,7 @@ impl Draft {
             let slot_bytes = facts
                 .bytes
                 .div_ceil((facts.pool.scheme.needed() as u64) << facts.pool.pg_bits);
+
             for group in self
                 .snapshot
                 .groups
@@ -332,10 +343,11 @@ impl Draft {
                 group.slot_bytes = slot_bytes;
             }
         }
+
         Ok(())
     }
 
-    /// Replaces the growth of some pools. The others keep their net growth.
+    /// Overrides the growth rates of the given pools. The other pools keep their net growth.
     fn grow(&mut self, rates: &[Growth]) -> Result<(), RpcError> {
         if rates.is_empty() {
             return Ok(());
@@ -365,10 +377,12 @@ impl Draft {
                 facts.growth_per_day.unwrap_or(0).max(0) as f64 * overhead(facts.pool.scheme),
             );
         }
+
         Ok(())
     }
 
-    /// Lets the planner make all its moves. `before` has the disks' loads in the real cluster.
+    /// Runs the repair planner until no moves remain. `before` holds the bytes in each disk's slots
+    /// in the real cluster.
     fn rebalance(
         &mut self,
         before: &BTreeMap<DiskId, u64>,
@@ -410,6 +424,7 @@ impl Draft {
                 .entry(facts.pool.name.to_string())
                 .or_default();
             facts.slots.clear();
+
             for (old, new) in groups.filter(|(old, _)| old.key.0 == facts.pool.id) {
                 for (from, to) in old.slots.iter().zip(&new.slots) {
                     *facts.slots.entry(to.disk).or_default() += 1;
@@ -436,6 +451,7 @@ impl Draft {
                 0
             };
         }
+
         Ok(())
     }
 }
@@ -464,6 +480,7 @@ pub fn plan(
         snapshot,
         transfers: Transfers::default(),
     };
+
     draft.add(scenario)?;
     moves.iter().try_for_each(|one| draft.move_bucket(one))?;
     draft.take_away(scenario)?;
@@ -477,7 +494,7 @@ pub fn plan(
     let space = Space {
         disks: &disks,
         pools: &pools,
-        // Too few nodes must not read as a threshold that is reached.
+        // A shortage of nodes must not be reported as a crossed capacity threshold.
         report: &running_capacity(&disks, &pools),
     };
     let forecast = inventory

@@ -1,4 +1,4 @@
-//! When redundancy will be full again, and why a job does not advance.
+//! Estimates when redundancy will be restored, and explains why a job is stalled.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -10,7 +10,7 @@ use crate::remedies::would_lack_nodes;
 use crate::survey::Survey;
 use crate::{tr, words};
 
-/// The rate of repair is the mean over this time, in milliseconds.
+/// The window over which the repair rate is averaged, in milliseconds.
 const RATE_WINDOW_MS: u64 = 120_000;
 
 /// The way back to full redundancy.
@@ -131,6 +131,7 @@ fn obstacle(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<St
             "nothing moves after a restore, until `wmall meta allow-deletion`"
         ));
     }
+
     if view.job.kind == JobKind::Move {
         let stored = upkeep
             .moves
@@ -152,6 +153,7 @@ fn obstacle(view: &JobView, Survey { status, upkeep, .. }: &Survey) -> Option<St
             .find(|(bucket, _)| *bucket == stored.request.bucket)?;
         return Some(why.clone());
     }
+
     if status.repair.halted.is_some() {
         return Some(tr!(
             "repairs are halted, because many disks failed together"

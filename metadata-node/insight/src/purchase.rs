@@ -1,4 +1,5 @@
-//! Which nodes to add, and in which zones, to stay below the alarm until a date.
+//! Recommends how many nodes to add to each zone, to stay below the capacity alarm until a given
+//! date.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,8 @@ pub(crate) fn reserved_bytes(disks: &[DiskSpace], bytes: u64) -> u64 {
 }
 
 impl Purchase {
-    /// By default, the nodes have the median size and last for 90 days.
+    /// Computes the nodes to add. By default, new nodes have the median node size and must cover 90
+    /// days of growth.
     pub(crate) fn of(
         inventory: &Inventory,
         until_ms: Option<u64>,

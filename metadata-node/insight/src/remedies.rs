@@ -1,4 +1,4 @@
-//! The steps that remove a root cause in the present state, as commands with the real names.
+//! Suggests the steps that fix a root cause, with commands that name the affected nodes and disks.
 
 use std::collections::BTreeSet;
 
@@ -56,8 +56,9 @@ fn could_serve(node: &NodeStatus) -> bool {
     node.state == NodeState::Up && node.disks.iter().any(is_sound)
 }
 
-/// Returns the drained nodes and disks that could hold data again. If only nodes are lacking, a further disk of a node
-/// in service does not help.
+/// Returns `undrain` commands for the drained nodes and disks that could hold data again. With
+/// `lacks_only_nodes`, skips the disks of nodes that are already in service, because they add no
+/// node.
 fn undrains(status: &ClusterStatus, lacks_only_nodes: bool) -> Vec<Remedy> {
     let helps =
         |node: &&NodeStatus| could_serve(node) && !(lacks_only_nodes && is_in_service(node));
@@ -94,6 +95,7 @@ pub(crate) fn would_lack_nodes(survey: &Survey) -> bool {
     are_too_few(survey, is_in_service)
 }
 
+/// Whether a non-empty pool needs more nodes than satisfy the predicate.
 fn are_too_few(Survey { status, work, .. }: &Survey, counts: fn(&NodeStatus) -> bool) -> bool {
     let nodes = status.nodes.iter().filter(|node| counts(node)).count();
     status
@@ -102,7 +104,7 @@ fn are_too_few(Survey { status, work, .. }: &Survey, counts: fn(&NodeStatus) -> 
         .any(|pool| pool.scheme.width() > nodes && !work.empty_pools.contains(&pool.id))
 }
 
-/// Returns the zones of several nodes of which none responds.
+/// Returns the zones that have several nodes, all of them unresponsive.
 fn lost_zones(status: &ClusterStatus) -> Vec<String> {
     let zones = BTreeSet::from_iter(status.nodes.iter().map(|node| &node.zone));
     let lost = zones.into_iter().filter(|zone| {
@@ -258,6 +260,7 @@ fn more_space(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
             "wmall capacity",
         )
     });
+
     let awaited = status
         .nodes
         .iter()
@@ -279,7 +282,8 @@ fn more_space(status: &ClusterStatus, is_full: bool) -> Vec<Remedy> {
     wait.into_iter().chain([buy]).collect()
 }
 
-/// Any metadata node may become the leader during the repair, so each needs the setting.
+/// Returns the steps that resume halted repairs. Every metadata node needs the setting, because any
+/// of them may become the leader during the repair.
 fn override_halt(status: &ClusterStatus) -> [Remedy; 2] {
     let commands = status
         .members
@@ -295,6 +299,7 @@ fn override_halt(status: &ClusterStatus) -> [Remedy; 2] {
     ]
 }
 
+/// Returns the steps that fix a root cause and its consequences. There is always at least one.
 pub(crate) fn remedies(
     survey: &Survey,
     cause: &Finding,
@@ -338,7 +343,7 @@ pub(crate) fn remedies(
         steps.push(general_advice(cause));
     }
 
-    // These add a step or a warning that no remedy of their causes has.
+    // The advice of these findings has a step or a warning that the remedies of their causes lack.
     const OWN_ADVICE: [&str; 5] = [
         "WRITES_WAIT",
         "ARCHIVE_GAP",

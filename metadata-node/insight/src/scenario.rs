@@ -26,6 +26,7 @@ impl<Place: FromStr> FromStr for Hardware<Place> {
                 format!("{text:?}")
             )
         };
+
         let (what, place) = text.split_once('@').ok_or_else(malformed)?;
         let (count, bytes) = what
             .split_once(['x', 'X', '×', '*'])
@@ -39,7 +40,7 @@ impl<Place: FromStr> FromStr for Hardware<Place> {
     }
 }
 
-/// `BUCKET@POOL`.
+/// `BUCKET@POOL`: the move of a bucket to another pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketMove {
     pub bucket: BucketName,
@@ -87,7 +88,7 @@ impl FromStr for Growth {
     }
 }
 
-/// A day in UTC, or a duration from now. Both are in milliseconds.
+/// The end of the planned period: a Unix time, or a duration from now. Both are in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Horizon {
     At(u64),
@@ -99,6 +100,7 @@ fn end_of_day(text: &str) -> Option<u64> {
     let year = parts.next().filter(|year| year.len() == 4)?.parse().ok()?;
     let month = parts.next()?.parse::<u8>().ok()?.try_into().ok()?;
     let date = time::Date::from_calendar_date(year, month, parts.next()?.parse().ok()?).ok()?;
+
     u64::try_from(
         date.with_time(time::Time::MAX)
             .assume_utc()
@@ -113,7 +115,7 @@ impl FromStr for Horizon {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        // `6m` would be six minutes.
+        // Require at least a day, because `6m` parses as six minutes, not six months.
         let has_unit = text.ends_with(char::is_alphabetic);
         let after = parse_ms(text)
             .ok()
@@ -129,7 +131,8 @@ impl FromStr for Horizon {
     }
 }
 
-/// A leader rejects a change that it does not know, because ignoring it would give a wrong answer.
+/// The hypothetical changes of a capacity plan. The leader rejects unknown fields, because ignoring
+/// a change would give a wrong answer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Scenario {

@@ -8,7 +8,8 @@ use wmall_proto::status::ClusterStatus;
 
 use crate::work::Work;
 
-/// A part that the cluster's release lacks has its default value.
+/// The leader's health reports. A report that the cluster's release does not provide has its
+/// default value.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
     pub status: ClusterStatus,
@@ -20,7 +21,7 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Runs all checks of the store, and adds the findings `of_chain`.
+    /// Runs all health checks of the store, and adds the chain's findings.
     pub fn findings(&self, of_chain: &[Finding]) -> Vec<Finding> {
         let others = [
             &gateway_health(&self.gateways),

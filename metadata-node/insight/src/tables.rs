@@ -32,6 +32,7 @@ fn or_dash(text: Option<String>) -> String {
     text.filter(|text| !text.is_empty()).unwrap_or("-".into())
 }
 
+/// Builds a table with `first_columns` followed by the columns of `Fill`.
 fn fill_table<'a>(
     first_columns: &str,
     rows: impl Iterator<Item = (Vec<String>, &'a Fill)>,
@@ -52,6 +53,7 @@ fn fill_table<'a>(
         ]);
         cells
     };
+
     Table::new(
         &tr!(
             "{}|used|writable|ratio|growth/day|0.70 alarm",
@@ -118,6 +120,7 @@ pub fn accounts(all: &[ByteAccount]) -> Table {
             ),
             ByteKind::Missing => (tr!("missing from the responding disks"), String::new()),
         };
+
         vec![
             name,
             growth(Some(account.bytes)),
@@ -186,6 +189,7 @@ pub fn buckets(all: &[BucketUsage]) -> Table {
             rules_of(bucket),
         ]
     };
+
     Table::new(
         word("bucket|pool|objects|used|quota|growth/day|mirror lag|rules"),
         all.iter().map(row),
@@ -221,6 +225,7 @@ pub fn endangered(all: &[Endangered]) -> Table {
             or_dash(Some(heights.join(", "))),
         ]
     };
+
     Table::new(
         word("bucket at risk|grade|objects|size|block heights"),
         all.iter().map(row),
@@ -238,6 +243,7 @@ pub fn jobs(all: &[JobProgress]) -> Table {
             or_dash(view.eta_ms.map(span)),
         ]
     };
+
     Table::new(
         word("job|operation|state|progress|time left"),
         all.iter().map(row),

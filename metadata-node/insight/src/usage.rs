@@ -100,6 +100,7 @@ impl From<&LifecycleRule> for RuleSummary {
             (Action::Expire, _) => RuleEffect::Expire,
             (Action::PruneMarkers | Action::AbortUploads, _) => RuleEffect::Prune,
         };
+
         Self {
             prefix: rule.objects.prefix.chars().take(64).collect(),
             effect,
@@ -172,7 +173,7 @@ pub struct Usage {
     pub buckets: Vec<BucketUsage>,
 }
 
-/// Some disk space, and its share of the cluster's growth.
+/// The used and usable space of a disk, zone or pool, and its share of the cluster's growth.
 #[derive(Clone, Copy, Default)]
 struct Volume {
     used: u64,
@@ -233,6 +234,7 @@ fn pool_usage(
         }
         .fill(inventory)
     };
+
     PoolUsage {
         name: facts.pool.name.clone(),
         scheme,
@@ -241,7 +243,8 @@ fn pool_usage(
 }
 
 impl Parts {
-    /// `until_ms` and `node_bytes` select the nodes to add.
+    /// Computes the usage of each pool, zone and disk. `until_ms` and `node_bytes` are the date and
+    /// the node size for the advice on nodes to add.
     pub fn of(inventory: &Inventory, until_ms: Option<u64>, node_bytes: Option<u64>) -> Self {
         let spaces = inventory.spaces();
         let report = running_capacity(&spaces, &inventory.needs(0.0));
@@ -276,6 +279,7 @@ impl Parts {
                     ..fill
                 };
             }
+
             disks.push(DiskUsage {
                 zone: disk.zone.clone(),
                 node: disk.node.clone(),

@@ -17,6 +17,7 @@ pub fn bytes(bytes: u64) -> String {
         value = value / 1024.0;
         unit = unit + 1;
     }
+
     if unit == 0 {
         format!("{bytes} B")
     } else {

@@ -42,8 +42,9 @@ pub struct LoadReading {
     /// Total size of the distinct chunks.
     pub stored_bytes: u64,
     pub slowest_disk_ms: u64,
-    /// The requests of clients so far, and the time that they took together.
+    /// The number of client requests so far.
     pub requests: u64,
+    /// The total duration of those requests.
     pub request_micros: u64,
 }
 
@@ -84,6 +85,8 @@ pub struct Endangered {
 #[derive(Default)]
 pub struct EndangeredTally(BTreeMap<Option<BucketName>, Endangered>);
 
+/// Returns the first and last block height in an object, if it is a segment or tail of a chain's
+/// archive.
 fn heights_of((bucket, name): &(BucketName, ObjectName)) -> Option<(u64, u64)> {
     let long = bucket.as_str().trim_end_matches("-short").parse().ok()?;
     let name: ArchiveName = name.as_str().parse().ok()?;
@@ -91,6 +94,8 @@ fn heights_of((bucket, name): &(BucketName, ObjectName)) -> Option<(u64, u64)> {
         .then_some((name.first.0, name.last.0))
 }
 
+/// Inserts a range and merges overlapping or adjacent ranges. Ranges beyond `MAX_RANGES` are merged
+/// into the last range.
 fn add_range(ranges: &mut Vec<(u64, u64)>, new: (u64, u64)) {
     ranges.push(new);
     ranges.sort_unstable();

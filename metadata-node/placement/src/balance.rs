@@ -24,6 +24,7 @@ pub(crate) fn balance<'a>(
     for candidate in rows.iter().flatten() {
         *load.entry(candidate.disk).or_default() += 1;
     }
+
     // Each move lowers the sum of squared deviations, so the loop always ends. The bound only makes that
     // obvious.
     for _ in 0..slots {
@@ -33,12 +34,14 @@ pub(crate) fn balance<'a>(
         let Some((from, to, at)) = find_move(rows, &order, &excess, &share, rule) else {
             return;
         };
+
         rows[at.0][at.1] = to;
         *load.entry(from.disk).or_default() -= 1;
         *load.entry(to.disk).or_default() += 1;
     }
 }
 
+/// The source disk, the target disk, and the indexes of the replica set and the slot.
 type Move<'a> = (&'a Candidate, &'a Candidate, (usize, usize));
 
 /// Finds the first slot of the most overloaded disk that a less loaded disk may take. `order` is sorted from
@@ -58,6 +61,7 @@ fn find_move<'a>(
             if gain <= 1.0 || !off {
                 break;
             }
+
             if let Some(at) = slot_to_give(rows, from, to, rule) {
                 return Some((from, to, at));
             }
@@ -66,6 +70,8 @@ fn find_move<'a>(
     None
 }
 
+/// Finds a slot of `from` that the zone rule allows on `to`. Returns the indexes of the replica set
+/// and the slot.
 fn slot_to_give(
     rows: &[Vec<&Candidate>],
     from: &Candidate,

@@ -59,6 +59,7 @@ impl BudgetShare {
         }
     }
 
+    /// Returns this share of a budget of `all`.
     pub(crate) fn take(self, all: u64) -> u64 {
         match self {
             Self::Half => all.div_ceil(2),

@@ -76,16 +76,19 @@ pub fn capacity(disks: &[DiskSpace], pools: &[PoolNeed]) -> CapacityReport {
     let room = UsableSpace::of(&counting, pools);
     let dead_bytes = room.counted(&counting, |d| d.dead_bytes);
     let needed_bytes = live_bytes(pools).saturating_add(dead_bytes);
+
     let fill = |d: &&DiskSpace| to_ppm(d.used_bytes, d.room());
     let fullest = counting
         .iter()
         .copied()
         .max_by_key(|d| (fill(d), &d.node, &d.disk));
+
     let overall = to_ppm(needed_bytes, room.total_bytes);
     let held = match room.total_bytes {
         0 => reported_fill_ppm(&counting),
         total => to_ppm(room.counted(&counting, |d| d.used_bytes), total),
     };
+
     CapacityReport {
         ratio_ppm: overall.max(held),
         overall_ppm: overall,
@@ -141,6 +144,7 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
     if all < CapacityLevel::WritesStopped {
         return all;
     }
+
     let mut zones = rooms(disks);
     let nodes: BTreeSet<(&ZoneName, &NodeName)> =
         disks.iter().map(|d| (&d.zone, &d.node)).collect();
@@ -156,8 +160,10 @@ fn level_of(disks: &[&DiskSpace], pools: &[PoolNeed], overall: u64, held: u64) -
         if of_zone.is_empty() {
             zones.remove(zone);
         }
+
         let fits = pools.iter().all(|p| fits(&zones, p.scheme.width(), 1));
         zones.entry(zone).or_default().insert(node, room);
+
         let left: Vec<&DiskSpace> = match fits {
             true => continue,
             false => disks.iter().copied().filter(|d| d.node != *node).collect(),
@@ -207,6 +213,7 @@ fn largest_loss(
     let (name, _) = rooms
         .into_iter()
         .max_by_key(|(name, room)| (*room, std::cmp::Reverse(name.clone())))?;
+
     let left: Vec<&DiskSpace> = disks
         .iter()
         .copied()
@@ -217,6 +224,7 @@ fn largest_loss(
         .copied()
         .filter(|d| domain(d) == name)
         .collect();
+
     let dead = UsableSpace::of(disks, pools).counted(&gone, |d| d.dead_bytes);
     let total = UsableSpace::of(&left, pools).total_bytes;
     Some(Loss {
@@ -246,8 +254,9 @@ fn rooms<'a>(disks: &[&'a DiskSpace]) -> SpaceByZone<'a> {
 struct UsableSpace<'a> {
     zones: SpaceByZone<'a>,
     total_bytes: u64,
-    /// Maximum bytes of `total_bytes` that one node can hold. `of_zone` is the same limit for one zone.
+    /// Maximum bytes of `total_bytes` that one node can hold.
     of_node: u128,
+    /// Maximum bytes of `total_bytes` that one zone can hold.
     of_zone: u128,
 }
 
@@ -260,6 +269,7 @@ impl<'a> UsableSpace<'a> {
                 p.scheme.width(),
             )
         };
+
         match pools
             .iter()
             .map(width)
@@ -299,6 +309,7 @@ impl<'a> UsableSpace<'a> {
                 .or_default();
             *sum = sum.saturating_add(said(disk).min(disk.room()));
         }
+
         let of_zone = |(zone, nodes): (&&ZoneName, &BTreeMap<&NodeName, u64>)| {
             let has = |node: &NodeName| {
                 self.zones

@@ -38,6 +38,7 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
             }
         }
     }
+
     // Assume that moves in flight to responsive disks have completed.
     let up: BTreeSet<DiskId> = drained
         .disks
@@ -54,6 +55,7 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
         slot.sources.clear();
         slot.arriving = false;
     }
+
     let all = Budget::ALL;
     let policy = Policy {
         together_ms: 0,
@@ -74,10 +76,12 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
             arrive(&mut drained.disks, group, planned);
             moved = true;
         }
+
         if !moved {
             break;
         }
     }
+
     let slots_on = |snapshot: &Snapshot| {
         let of = |g: &GroupFact| g.slots.iter().filter(|s| disks.contains(&s.disk)).count() as u64;
         let bytes = snapshot
@@ -105,6 +109,7 @@ mod tests {
         let rows: &[&[u32]] = &[&[1, 2, 3], &[1, 2, 4], &[2, 3, 4]];
         let four = cluster(&[1, 2, 3, 4], rows);
         let of = |c: &Snapshot, d: u32| preview_drain(c, &BTreeSet::from([DiskId(d)]));
+
         assert_eq!(
             of(&four, 1),
             DrainPreview {
@@ -113,6 +118,7 @@ mod tests {
                 stuck: 0
             }
         );
+
         let mut three = cluster(&[1, 2, 3], &[&[1, 2, 3]]);
         assert_eq!(
             of(&three, 1),
@@ -122,6 +128,7 @@ mod tests {
                 stuck: 1
             }
         );
+
         three.groups.clear();
         assert_eq!(of(&three, 1), DrainPreview::default());
     }
@@ -148,6 +155,7 @@ mod tests {
         four.groups[0].slots[0].arriving = true;
         four.groups[2].slots[2].sources = vec![DiskId(1)];
         four.groups[2].slots[2].arriving = true;
+
         let preview = preview_drain(&four, &BTreeSet::from([DiskId(1)]));
         assert_eq!(
             preview,
@@ -166,11 +174,13 @@ mod tests {
         let mut four = cluster(&[1, 2, 3, 4], rows);
         four.disks.get_mut(&DiskId(4)).unwrap().draining = true;
         assert!(preview_drain(&four, &BTreeSet::from([DiskId(1)])).stuck > 0);
+
         let both = preview_drain(
             &cluster(&[1, 2, 3, 4], rows),
             &BTreeSet::from([DiskId(1), DiskId(4)]),
         );
         assert!(both.stuck > 0 && both.slots == 6, "{both:?}");
+
         let five = cluster(&[1, 2, 3, 4, 5], rows);
         assert_eq!(
             preview_drain(&five, &BTreeSet::from([DiskId(1), DiskId(4)])).stuck,

@@ -39,8 +39,9 @@ pub fn forecast(samples: &[UsageSample], space: Space<'_>, now_ms: u64) -> Optio
     forecast_with(samples, samples, &Savings::default(), space, now_ms)
 }
 
-/// Like [`forecast`], and allows for moves between pools and lifecycle rules. `gross` are the samples without their past
-/// effect, and `savings` is their future effect.
+/// Like [`forecast`], but accounts for moves between pools and for lifecycle rules. `gross` holds
+/// the samples without the past effect of those moves and rules, and `savings` is their future
+/// effect.
 pub fn forecast_with(
     samples: &[UsageSample],
     gross: &[UsageSample],
@@ -61,14 +62,14 @@ pub fn forecast_with(
 pub struct Trend {
     samples: u32,
     span_ms: u64,
-    /// The median, in bytes per day and before the savings.
+    /// The median growth in bytes per day, before `savings` are subtracted.
     per_day: f64,
     per_day_p90: f64,
     savings: Savings,
 }
 
 impl Trend {
-    /// Projected sizes stop here, so that the sums of an absurd growth do not overflow.
+    /// Upper bound on projected sizes, so that sums do not overflow at extreme growth rates.
     pub const MAX_BYTES: f64 = 1e17;
 
     /// Estimates the trend. Returns `None` if there are too few samples.
@@ -98,7 +99,7 @@ impl Trend {
             / 30.0
     }
 
-    /// Adds a constant growth.
+    /// Increases the growth rate by `per_day` bytes per day.
     pub fn raise(&mut self, per_day: f64) {
         self.per_day += per_day;
         self.per_day_p90 += per_day;
@@ -109,7 +110,7 @@ impl Trend {
         self.savings.time_to_grow(bytes, self.per_day, self.span_ms)
     }
 
-    /// Returns the most by which the needed bytes exceed today's within this time.
+    /// Returns the largest increase over today's needed bytes at any time within `within_ms`.
     pub fn peak_growth(&self, within_ms: u64) -> f64 {
         let days = self
             .savings
@@ -174,6 +175,7 @@ fn slopes(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
     // Thin out from the end, so that the newest sample is included.
     let mut picked: Vec<&UsageSample> = window.into_iter().rev().step_by(step).collect();
     picked.reverse();
+
     let span = picked
         .last()
         .map_or(0, |last| last.at_ms.saturating_sub(picked[0].at_ms));
@@ -186,6 +188,7 @@ fn slopes(samples: &[UsageSample], since_ms: u64) -> Vec<f64> {
             }
         }
     }
+
     slopes.sort_by(f64::total_cmp);
     slopes
 }
@@ -203,6 +206,7 @@ pub fn median_node_bytes(disks: &[DiskSpace]) -> Option<u64> {
         let bytes = nodes.entry(&disk.node).or_default();
         *bytes = bytes.saturating_add(disk.max_bytes);
     }
+
     let mut sizes: Vec<u64> = nodes.into_values().collect();
     sizes.sort_unstable();
     sizes.get(sizes.len() / 2).copied()
@@ -220,6 +224,7 @@ fn peers(space: Space<'_>, growth: f64) -> Option<PeerAdvice> {
             ..*p
         })
         .collect();
+
     let now = peers_for(space.disks, space.pools, peer_bytes);
     let in_90_days = peers_for(space.disks, &grown, peer_bytes);
     Some(PeerAdvice {
@@ -254,6 +259,7 @@ pub fn nodes_to_add(
     let lacks_nodes = overall_ppm(&counting, pools) >= CapacityReport::NO_ROOM_PPM;
     let known = Vec::from_iter(disks.iter().filter(|disk| disk.counts || lacks_nodes));
     let added = added_peers(&known, peer_bytes)?;
+
     let mut few = 0;
     let mut enough = added.len();
     if !is_enough(&added) {
@@ -267,6 +273,7 @@ pub fn nodes_to_add(
             few = middle
         }
     }
+
     Some(
         added
             .into_iter()
@@ -284,6 +291,7 @@ fn added_peers(disks: &[&DiskSpace], peer_bytes: u64) -> Option<Vec<DiskSpace>> 
         let bytes = zones.entry(disk.zone.clone()).or_default();
         *bytes = bytes.saturating_add(if disk.counts { disk.max_bytes } else { 0 });
     }
+
     let add = |count| {
         let (zone, room) = zones.iter_mut().min_by_key(|(_, room)| **room)?;
         *room = room.saturating_add(peer_bytes);
@@ -331,6 +339,7 @@ mod tests {
         }];
         let report = capacity(&disks, &pools);
         assert_eq!(report.ratio_ppm, 500_000);
+
         let now = samples.last().map_or(0, |s| s.at_ms);
         forecast(
             samples,
@@ -363,6 +372,7 @@ mod tests {
         let samples = steady(10, 3 * GIB);
         let f = half_full(&samples).unwrap();
         let now = samples.last().unwrap().at_ms;
+
         // The thresholds are at 210, 255 and 300 GiB, and growth is 3 GiB per day.
         assert_eq!(
             [0, 1, 2].map(|i| days(&f, i, now)),
@@ -377,6 +387,7 @@ mod tests {
             Some(20),
             "nothing varies"
         );
+
         // 420 GiB after 90 days needs more than 600 GiB of usable capacity, a third of it in each zone.
         assert_eq!(
             (f.peers.peer_bytes, f.peers.now, f.peers.in_90_days),
@@ -390,6 +401,7 @@ mod tests {
         let mut samples = steady(10, 3 * GIB);
         samples[20].needed_bytes *= 3;
         samples[21].needed_bytes /= 5;
+
         let f = half_full(&samples).unwrap();
         assert!(
             (f.growth_per_day - 3 * GIB as i64).abs() < GIB as i64 / 10,
@@ -406,6 +418,7 @@ mod tests {
             "{f:?}"
         );
         assert_eq!((f.peers.now, f.peers.in_90_days), (Some(0), Some(0)));
+
         assert_eq!(half_full(&[]), None);
         assert_eq!(half_full(&steady(10, GIB)[..3]), None);
     }
@@ -417,6 +430,7 @@ mod tests {
         for (i, sample) in samples[from..].iter_mut().enumerate() {
             sample.needed_bytes = 145 * GIB + (i as u64 + 1) * 2 * GIB;
         }
+
         let f = half_full(&samples).unwrap();
         assert!(f.growth_per_day_p90 > 5 * f.growth_per_day, "{f:?}");
     }
@@ -435,6 +449,7 @@ mod tests {
                 needed_bytes: 270 * GIB,
             })
             .collect();
+
         let f = forecast(
             &samples,
             Space {
@@ -445,6 +460,7 @@ mod tests {
             0,
         )
         .unwrap();
+
         assert_eq!(
             f.crossings.iter().map(|c| c.reached).collect::<Vec<_>>(),
             [true, true, false]
@@ -463,8 +479,10 @@ mod tests {
             bytes: 1 << 60,
         }];
         assert_eq!(peers_for(&[], &pools, GIB), None);
+
         let disks: Vec<DiskSpace> = (1..=3u32).map(|n| disk_of(n, GIB)).collect();
         assert_eq!(peers_for(&disks, &pools, GIB), None);
+
         let small = [PoolNeed {
             bytes: GIB,
             ..pools[0]

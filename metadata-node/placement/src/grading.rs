@@ -35,6 +35,7 @@ pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
     let suspect = count(PieceState::Suspect);
     let needed = scheme.needed();
     let width = scheme.width();
+
     if live < needed {
         return if live + suspect >= needed {
             Grade::Unavailable
@@ -46,6 +47,7 @@ pub fn grade(scheme: Scheme, rule_kept: bool, pieces: &[PieceFact]) -> Grade {
     if width == needed {
         return Grade::Warning;
     }
+
     match live - needed {
         0 => Grade::Danger,
         margin if margin == width - needed && rule_kept => Grade::Stable,
@@ -70,6 +72,7 @@ impl GroupFacts {
             &self.row,
             self.chunks.saturating_sub(self.ticketed.len() as u64),
         );
+
         for slots in &self.ticketed {
             let mut pieces = self.row.clone();
             for &slot in slots {
@@ -142,6 +145,7 @@ mod tests {
             ("rs:4+2", "LLLmsm", Unavailable),
             ("rs:4+2", "LLLmmm", Lost),
         ];
+
         for (scheme, states, expected) in table {
             let scheme: Scheme = scheme.parse().unwrap();
             assert_eq!(
@@ -150,6 +154,7 @@ mod tests {
                 "{scheme} {states}"
             );
         }
+
         assert_eq!(
             grade("3x".parse().unwrap(), false, &facts("LLL")),
             Warning,
@@ -166,6 +171,7 @@ mod tests {
             chunks: 10,
             ticketed: vec![vec![0], vec![0, 1], vec![2]],
         };
+
         let counts = tally([group]);
         assert_eq!(
             (counts.warning, counts.danger, counts.unavailable),

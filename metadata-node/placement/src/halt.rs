@@ -35,12 +35,14 @@ pub(crate) fn vanished_together(snapshot: &Snapshot, together_ms: u64) -> Option
             .values()
             .filter(|f| in_use.contains(&f.candidate.disk))
     };
+
     let mut down: Vec<(u64, DiskId)> = disks()
         .filter(|f| f.state == DiskState::Down)
         .map(|f| (f.down_since_ms.unwrap_or(snapshot.now_ms), f.candidate.disk))
         .collect();
     down.sort_unstable();
     let of = disks().count();
+
     for (i, &(first, _)) in down.iter().enumerate() {
         let together = down[i..]
             .iter()
@@ -57,6 +59,7 @@ pub(crate) fn vanished_together(snapshot: &Snapshot, together_ms: u64) -> Option
                 .filter(|f| f.candidate.zone == ***zone)
                 .all(|f| together.contains(&f.candidate.disk))
         };
+
         let whole_zones = zones.iter().filter(whole).count();
         if nodes > 1 && (whole_zones > 1 || together.len() * 4 > of) {
             return Some(Halt {
@@ -93,6 +96,7 @@ pub(crate) fn suspect_together(snapshot: &Snapshot, together_ms: u64) -> bool {
             .values()
             .filter(|f| in_use.contains(&f.candidate.disk))
     };
+
     let is_new = |fact: &&DiskFact| is_newly_down(fact, snapshot.now_ms, together_ms);
     let suspect = || disks().filter(|f| f.state == DiskState::Suspect || is_new(f));
     let nodes = suspect()

@@ -64,6 +64,7 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
             fact.candidate.zone = zone.clone();
         }
     }
+
     if *draft != Drafted::default() {
         let weighted = drafted
             .disks
@@ -79,14 +80,15 @@ pub fn preview_layout(snapshot: &Snapshot, draft: &Drafted) -> LayoutPreview {
     compare(snapshot, &drafted, stuck)
 }
 
-/// Makes all the planner's moves at once, and returns the number of stuck slots, unless time runs out.
-/// Internal and unstable.
+/// Plans and completes moves until none remain, and returns the number of stuck slots. Returns
+/// `None` as soon as `has_time` returns false. Internal and unstable.
 pub fn settle(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64> {
     let all = Budget::ALL;
     let policy = Policy {
         together_ms: 0,
         override_halt: true,
     };
+
     let mut stuck = 0;
     for _ in 0..MAX_PLANS {
         has_time().then_some(())?;
@@ -95,6 +97,7 @@ pub fn settle(drafted: &mut Snapshot, has_time: &dyn Fn() -> bool) -> Option<u64
         if plan.moves.is_empty() {
             break;
         }
+
         // Treat every move as completing immediately.
         for planned in &plan.moves {
             let at = drafted
@@ -118,10 +121,12 @@ pub(crate) fn arrive(
     let Some(slot) = group.slots.get_mut(usize::from(planned.slot)) else {
         return;
     };
+
     slot.disk = planned.to;
     slot.arriving = false;
     slot.piece = PieceState::Live;
     slot.sources.clear();
+
     for (disk, gives) in [(planned.from, true), (planned.to, false)] {
         if let Some(fact) = disks.get_mut(&disk) {
             for room in [&mut fact.free_bytes, &mut fact.last_bytes] {
@@ -144,20 +149,25 @@ fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
     for disk in before.disks.keys() {
         preview.disks.insert(*disk, DiskChange::default());
     }
+
     for (old, new) in before.groups.iter().zip(&after.groups) {
         for (from, to) in old.slots.iter().zip(&new.slots) {
             let moves = from.disk != to.disk;
             let bytes = if moves { old.slot_bytes } else { 0 };
+
             let leaves = preview.disks.entry(from.disk).or_default();
             leaves.slots = leaves.slots + 1;
             leaves.bytes_out = leaves.bytes_out + bytes;
+
             let comes = preview.disks.entry(to.disk).or_default();
             comes.draft_slots = comes.draft_slots + 1;
             comes.bytes_in = comes.bytes_in + bytes;
+
             preview.slots = preview.slots + u64::from(moves);
             preview.bytes = preview.bytes + bytes;
         }
     }
+
     for (disk, change) in preview.disks.iter_mut().filter(|(_, c)| c.draft_slots == 0) {
         let fact = &after.disks[disk];
         change.why_nothing = Some(match fact.state {
@@ -185,6 +195,7 @@ mod tests {
         let rows: Vec<Vec<u32>> = (0..12).map(|i| vec![1 + i % 2]).collect();
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
         let c = cluster(&[1, 1, 1], &rows);
+
         let even = preview_layout(&c, &Drafted::default());
         let slots = |p: &LayoutPreview| {
             p.disks
@@ -196,6 +207,7 @@ mod tests {
             even.slots <= 4 && even.disks[&DiskId(3)].draft_slots >= 3,
             "{even:?}"
         );
+
         // Disk 3 gets half the weight of the others.
         let weights = BTreeMap::from([(DiskId(3), 1), (DiskId(1), 2), (DiskId(2), 2)]);
         let light = preview_layout(
@@ -211,6 +223,7 @@ mod tests {
             slots(&light)
         );
         assert_eq!(light.bytes, light.slots * 100);
+
         let sum = |of: fn(&DiskChange) -> u64| light.disks.values().map(of).sum::<u64>();
         assert_eq!(
             (sum(|d| d.bytes_in), sum(|d| d.bytes_out)),
@@ -228,10 +241,13 @@ mod tests {
                 .unwrap()
         };
         assert!(why(&c).contains("less than a placement group"));
+
         c.disks.get_mut(&DiskId(4)).unwrap().free_bytes = 0;
         assert!(why(&c).contains("full"));
+
         c.disks.get_mut(&DiskId(4)).unwrap().draining = true;
         assert!(why(&c).contains("drained"));
+
         c.disks.get_mut(&DiskId(4)).unwrap().state = DiskState::Down;
         assert!(why(&c).contains("not responding"));
     }

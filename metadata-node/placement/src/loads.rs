@@ -23,7 +23,9 @@ pub(crate) struct Loads {
     pools: BTreeMap<PoolId, u64>,
     /// Total weight of the disks that are neither down nor draining.
     weight: u64,
+    /// Number of slots moving to each disk.
     to: BTreeMap<DiskId, usize>,
+    /// Number of slots moving from each disk.
     from: BTreeMap<DiskId, usize>,
     budget: Budget,
     /// Bytes in flight to and from each disk and each node, as charged against the budget.
@@ -65,6 +67,7 @@ impl Loads {
                 .map(|(disk, fact)| (*disk, fact.last_bytes))
                 .collect(),
         };
+
         for group in &snapshot.groups {
             for slot in &group.slots {
                 *loads.slots.entry((group.key.0, slot.disk)).or_default() += 1;
@@ -94,6 +97,7 @@ impl Loads {
         let on_link = counted(bytes, self.budget.link_bytes);
         node.into_iter()
             .for_each(|node| *self.link_to.entry(node).or_default() += on_link);
+
         // Reserve the space for the incoming pieces.
         for room in [&mut self.free, &mut self.last] {
             room.entry(disk)
@@ -159,6 +163,7 @@ impl Loads {
             .entry((pool, from))
             .and_modify(|slots| lower(slots, 1));
         *self.slots.entry((pool, to)).or_default() += 1;
+
         self.add_inbound(to, to_node, group.slot_bytes);
         if from_node.is_some() {
             self.add_outbound(from, from_node, group.slot_bytes);
@@ -178,6 +183,7 @@ impl Loads {
             hasher.update(&f.candidate.disk.0.to_le_bytes());
             *hasher.finalize().as_bytes()
         };
+
         load(a, b)
             .cmp(&load(b, a))
             .then_with(|| tie(a).cmp(&tie(b)))
@@ -216,6 +222,7 @@ impl Loads {
         self.excess(pool, disk) < 0
     }
 
+    /// Returns how far a disk may deviate from its fair share, in the same unit as `share`.
     fn allowed(&self, pool: PoolId, disk: &DiskFact) -> i128 {
         (self.share(pool, disk) / i128::from(TOLERANCE)).max(i128::from(self.weight.max(1)))
     }

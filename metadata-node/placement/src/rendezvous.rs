@@ -45,6 +45,7 @@ pub fn propose_rows(
     let usable: Vec<&Candidate> = candidates.iter().filter(|c| c.weight > 0).collect();
     let zones: BTreeSet<_> = usable.iter().map(|c| &c.zone).collect();
     let rule = ZoneRule::new(width, zones.len());
+
     let mut rows = Vec::with_capacity(1 << pg_bits);
     for group in 0..1u32 << pg_bits {
         let row = best_row(&usable, &rule, width, group, salt);
@@ -67,6 +68,7 @@ pub fn propose_rows(
         }
         rows.push(row);
     }
+
     balance(&mut rows, &usable, &rule);
     Ok(rows
         .into_iter()
@@ -87,6 +89,7 @@ fn best_row<'a>(
     let mut ranked: Vec<(f64, &Candidate)> =
         usable.iter().map(|c| (score(c, group, salt), *c)).collect();
     ranked.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.disk.cmp(&b.1.disk)));
+
     let mut row: Vec<&Candidate> = Vec::with_capacity(width);
     for (_, candidate) in ranked {
         if row.len() < width && rule.allows(&row, candidate) {
@@ -106,6 +109,7 @@ fn score(candidate: &Candidate, group: u32, salt: u64) -> f64 {
     hasher.update(&candidate.disk.0.to_le_bytes());
     let mut word = [0u8; 8];
     word.copy_from_slice(&hasher.finalize().as_bytes()[..8]);
+
     // Take 53 bits and add one half, so that `u` is strictly between 0 and 1.
     let u = ((u64::from_le_bytes(word) >> 11) as f64 + 0.5) / (1u64 << 53) as f64;
     -f64::from(candidate.weight) / u.ln()
@@ -184,12 +188,14 @@ mod tests {
             let usable: Vec<&Candidate> = all.iter().filter(|c| c.weight > 0).collect();
             let zones: BTreeSet<_> = usable.iter().map(|c| &c.zone).collect();
             let rule = ZoneRule::new(width, zones.len());
+
             // Each disk is on its own node, so a zone holds the smaller of its node count and the per-zone
             // limit.
             let places: usize = zones
                 .iter()
                 .map(|z| usable.iter().filter(|c| c.zone == **z).count().min(rule.per_zone))
                 .sum();
+
             match propose_rows(&all, width, 5, 3) {
                 Err(PlacementError::TooFewNodes { places: found, .. }) => {
                     prop_assert!(places < width);

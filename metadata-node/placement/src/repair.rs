@@ -52,6 +52,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
             ..RepairPlan::default()
         };
     }
+
     let hasty = !policy.override_halt && suspect_together(snapshot, policy.together_ms);
     let mut plan = RepairPlan::default();
     let mut planner = Planner {
@@ -61,12 +62,14 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
         hasty,
         loads: Loads::of(snapshot, budget),
     };
+
     let mut wants: Vec<NeededMove<'_>> = snapshot
         .groups
         .iter()
         .flat_map(|g| planner.wants(g))
         .collect();
     wants.sort_by_key(|w| (w.rank, w.group.key, w.slot));
+
     // Move only one slot per replica set, even if several are lost. A second move would have to be planned
     // against the next version of the set.
     let mut touched: BTreeSet<PgKey> = BTreeSet::new();
@@ -76,6 +79,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
             *plan.waiting.entry(reason).or_default() += 1;
             continue;
         }
+
         match planner.place(&want) {
             Placed::On(to) => {
                 touched.insert(want.group.key);
@@ -92,6 +96,7 @@ pub fn plan_repairs(snapshot: &Snapshot, policy: &Policy, budget: &Budget) -> Re
             }
         }
     }
+
     // Rebalance only when nothing else is pending, and not right after a disk went down, because its slots
     // are about to move. A slot that waits while nothing is in flight may wait forever, so it does not block
     // rebalancing.
@@ -108,6 +113,7 @@ enum Placed {
     On(DiskId),
     /// A destination exists, but the move must wait for other moves to finish.
     Later,
+    /// No disk is eligible, so the slot is stuck.
     Nowhere,
 }
 
@@ -132,12 +138,14 @@ impl<'a> Planner<'a> {
         if self.readable(group) < group.needed && group.slot_bytes > 0 {
             return Vec::new();
         }
+
         let margin = if group.slot_bytes > 0 {
             live.saturating_sub(group.needed)
         } else {
             group.slots.len()
         };
         let breach = self.breach(group);
+
         let reason = |slot: usize| {
             let fact = self.disk(group.slots[slot].disk);
             let state = fact.map_or(DiskState::Down, |f| f.state);
@@ -162,6 +170,7 @@ impl<'a> Planner<'a> {
                 _ => None,
             }
         };
+
         let want = |slot: usize| {
             let reason = reason(slot)?;
             let hazard = Reverse(choose(live, margin + 1));
@@ -219,6 +228,7 @@ impl<'a> Planner<'a> {
         if answers && !self.has_outbound_budget(from, group.slot_bytes) {
             return Placed::Later;
         }
+
         // With too few live pieces, the source may lack them too and the move may take long. Treat it as
         // non-urgent.
         let part = if group.live() < group.needed {
@@ -226,6 +236,7 @@ impl<'a> Planner<'a> {
         } else {
             BudgetShare::of(reason, want.rank.1)
         };
+
         let others: Vec<&Candidate> = (0..group.slots.len())
             .filter(|&slot| slot != want.slot)
             .filter_map(|slot| self.disk(group.slots[slot].disk).map(|f| &f.candidate))
@@ -236,6 +247,7 @@ impl<'a> Planner<'a> {
             .flat_map(|slot| &group.slots[slot].sources)
             .filter_map(|source| self.disk(*source).map(|f| &f.candidate.node))
             .collect();
+
         let strict = ZoneRule::new(group.slots.len(), self.snapshot.zones);
         // A slot that already has the maximum number of sources can only move back to one of them.
         let sources = &group.slots[want.slot].sources;
@@ -248,6 +260,7 @@ impl<'a> Planner<'a> {
                 && rule.allows(&others, &f.candidate)
         };
         let is_source = |f: &DiskFact| others_sources.contains(&f.candidate.node);
+
         // The slots of a replaced disk go to its successor, and elsewhere only if the successor is not
         // eligible.
         let successor = self
@@ -260,6 +273,7 @@ impl<'a> Planner<'a> {
                 self.has_inbound_budget(successor, group.slot_bytes, part) && !is_source(successor);
             return if now { Placed::On(disk) } else { Placed::Later };
         }
+
         // Only a lost slot may be placed in violation of the zone rule.
         let rules = [
             strict,
@@ -272,6 +286,7 @@ impl<'a> Planner<'a> {
             let fits = |f: &&DiskFact| fits_at_all(f, rule) && !is_source(f);
             let fitting: Vec<&DiskFact> = self.snapshot.disks.values().filter(fits).collect();
             let within = |f: &&&DiskFact| self.has_inbound_budget(f, group.slot_bytes, part);
+
             // Prefer a disk below its fair share, where the slot can stay. Consider only disks with budget
             // left, so that the slot never waits for a disk that may be stalled.
             let settled = |f: &DiskFact| !self.loads.is_below_share(group.key.0, f);
@@ -286,6 +301,7 @@ impl<'a> Planner<'a> {
                 None => {}
             }
         }
+
         // If the only eligible disks are on nodes that other slots are moving from, wait until they have
         // released their pieces.
         let rule = &rules[tries - 1];
@@ -304,6 +320,7 @@ impl<'a> Planner<'a> {
             more(self.loads.bytes_to(*disk), self.budget.disk_bytes)
                 && more(self.loads.link_to(node), self.budget.link_bytes)
         };
+
         let slots_fit = (self.loads.to(*disk) as u64) < part.take(self.budget.to_disk as u64);
         slots_fit && (part != BudgetShare::Half || bytes_fit())
     }
@@ -319,6 +336,7 @@ impl<'a> Planner<'a> {
             && more(link, self.budget.link_bytes)
     }
 
+    /// Charges a move to the loads of both disks, and returns the move.
     fn charge(
         &mut self,
         group: &GroupFact,
@@ -334,6 +352,7 @@ impl<'a> Planner<'a> {
             (from, answers.then(|| node(from)).flatten()),
             (to, node(to)),
         );
+
         let key = group.key;
         let row_version = group.row_version;
         PlannedMove {

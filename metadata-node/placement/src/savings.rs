@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 pub(crate) const DAY: u64 = 86_400_000;
 /// How far ahead a forecast reaches, in days.
 pub(crate) const HORIZON_DAYS: u64 = 100 * 365;
-/// Objects of up to this age show how fast the rules get new work, in milliseconds.
+/// Objects younger than this, in milliseconds, are used to estimate the savings on future uploads.
 pub(crate) const RECENT: u64 = 30 * DAY;
 
 /// The bytes that lifecycle rules will free. A move to a more redundant pool counts as negative.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Savings {
-    /// Of the stored objects, by days from now.
+    /// Bytes that the stored objects will free, by days from now.
     stored: BTreeMap<u64, i64>,
-    /// Of the recent objects, by the age in days at which a rule acts. Future objects are assumed to be like them.
+    /// Bytes that the recent objects free, by the age in days at which a rule acts. Future objects
+    /// are assumed to behave the same way.
     recent: BTreeMap<u64, i64>,
 }
 
@@ -80,7 +81,8 @@ impl Savings {
 mod tests {
     use super::*;
 
-    /// Returns the days until 1,000 bytes a day, for 30 days so far, have added `bytes` more.
+    /// Returns the days until usage grows by `bytes`. One object of 1,000 bytes has arrived daily
+    /// for 30 days, and each frees `saved` bytes at the age of `due_days`.
     fn days(bytes: f64, due_days: u64, saved: i64) -> Option<u64> {
         let mut savings = Savings::default();
         (0..30).for_each(|age| savings.add(age * DAY + DAY / 2, due_days * DAY, saved));

@@ -87,6 +87,7 @@ impl BackupWatch {
             if outcome.is_ok() {
                 known.good_at = Some(Instant::now());
             }
+
             match outcome {
                 Err(why) => known.damaged = Some((file, why)),
                 Ok(())
@@ -122,6 +123,7 @@ impl BackupWatch {
         if now_ms > 0 {
             known.begun_ms.get_or_insert(now_ms);
         }
+
         let last_ms = known.newest_ms.or(known.begun_ms).unwrap_or(now_ms);
         let failed = known
             .write_failed
@@ -132,6 +134,7 @@ impl BackupWatch {
             .as_ref()
             .map(|(file, why)| bounded(format!("{file}: {why}")));
         let age_ms = now_ms.saturating_sub(last_ms);
+
         Some(BackupStatus {
             every_ms: known.every_ms,
             age_ms,
@@ -161,6 +164,7 @@ pub(super) fn is_due(
     }
 }
 
+/// Truncates a failure reason to `MAX_REASON` bytes, at a character boundary.
 fn bounded(mut why: String) -> String {
     why.truncate(
         (0..=MAX_REASON)
@@ -188,6 +192,7 @@ mod tests {
     fn the_age_is_that_of_the_newest_file_and_reasons_come_and_go() {
         let watch = BackupWatch::default();
         assert_eq!(watch.status(5), None, "no [backup]");
+
         watch.begin(100);
         assert_eq!(
             watch.status(0),
@@ -200,8 +205,10 @@ mod tests {
             status(300, None),
             "there has been none since the start"
         );
+
         watch.looked(Ok(Some(900)));
         assert_eq!(watch.status(1300), status(400, None));
+
         watch.wrote(Err("full".into()));
         watch.looked(Ok(Some(900)));
         assert_eq!(
@@ -209,15 +216,18 @@ mod tests {
             status(400, Some("full")),
             "a look mends no write"
         );
+
         watch.wrote(Ok(1300));
         watch.looked(Err("gone".into()));
         assert_eq!(watch.status(1310), status(10, Some("gone")));
+
         watch.looked(Ok(None));
         assert_eq!(
             watch.status(1310),
             status(310, None),
             "and a file that was taken away is none"
         );
+
         let damaged = || watch.status(1310).unwrap().damaged;
         let before = watch
             .since_good()
@@ -227,10 +237,13 @@ mod tests {
             watch.since_good() >= Some(before),
             "a damaged file is no good one"
         );
+
         watch.read_back("b.snap".into(), Ok(()));
         assert_eq!(damaged().unwrap(), "a.snap: its hash is another");
+
         watch.retain(|file| file == "b.snap");
         assert_eq!(damaged(), None);
+
         watch.wrote(Err("ä".repeat(MAX_REASON)));
         assert_eq!(
             watch.status(1310).unwrap().failed.unwrap().len(),
@@ -249,6 +262,7 @@ mod tests {
         );
         assert!(!due(9 * hour, None, 59_999, false) && due(9 * hour, None, 60_000, false));
         assert!(!due(9 * hour, Some(1), 359_999, true) && due(9 * hour, Some(1), 360_000, true));
+
         let due = |since_try, failed| is_due(1000, 9000, None, (since_try, failed));
         assert!(due(1000, false) && !due(999, true) && due(1000, true));
     }

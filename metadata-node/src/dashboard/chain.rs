@@ -56,6 +56,7 @@ impl ChainWatch {
                 self.client.links(),
                 self.client.backlog_findings()
             );
+
             let network = links.status();
             let findings = [
                 chain_health(&answers),
@@ -63,6 +64,7 @@ impl ChainWatch {
                 backlog,
             ]
             .concat();
+
             let all = answers.into_iter().map(|(address, status)| match status {
                 Err(_) => Validator {
                     name: address.to_string(),
@@ -86,6 +88,7 @@ impl ChainWatch {
                 network,
                 at: Instant::now(),
             }));
+
             tokio::time::sleep(LIVE).await;
         }
     }
@@ -99,11 +102,13 @@ impl ChainWatch {
                 .filter(|heard| heard.at.elapsed() < OLD)
                 .map(|heard| heard.validators.clone())
         };
+
         let seen = recent(&latest.borrow_and_update());
         self.asked.notify_one();
         if let Some(all) = seen {
             return all;
         }
+
         let _ = tokio::time::timeout(PATIENCE, latest.changed()).await;
         recent(&latest.borrow()).unwrap_or_default()
     }
@@ -133,6 +138,7 @@ impl ChainWatch {
         let (found, epochs) = found.map_err(|_| {
             ChainError::Unreachable(format!("no response within {PROOF_LIMIT:?}"))
         })??;
+
         let header = &found.block.header;
         let checkpoint = &found.checkpoint.checkpoint;
         Ok(BlockFacts {

@@ -1,4 +1,5 @@
-//! Streams an object to the browser. This uses the identity of a user, whose scopes limit what can be downloaded.
+//! Streams an object to the browser. The download uses the client identity configured in `store`,
+//! whose scopes limit what can be downloaded.
 
 use std::path::Path;
 
@@ -21,10 +22,12 @@ pub(super) async fn respond(
     let permit = DOWNLOADS
         .try_acquire()
         .map_err(|_| "Two downloads are in progress. Try again when one has ended.")?;
+
     let config = ClientConfig::load_for_store(config).map_err(|error| error.to_string())?;
     let client = Client::connect(&config)
         .await
         .map_err(|error| error.to_string())?;
+
     let file: String = name
         .as_str()
         .rsplit('/')
@@ -37,6 +40,7 @@ pub(super) async fn respond(
         .get(&Source::Object(bucket, name), None)
         .await
         .map_err(|error| error.to_string())?;
+
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".into()),
         (header::CONTENT_LENGTH, download.length().to_string()),
@@ -45,6 +49,8 @@ pub(super) async fn respond(
             format!("attachment; filename*=UTF-8''{file}"),
         ),
     ];
+    // The stream owns the permit, so the download counts against the limit until the body is
+    // dropped.
     let chunks = futures_util::stream::try_unfold(
         (download, client, permit),
         async |(mut download, client, permit)| {

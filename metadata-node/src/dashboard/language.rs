@@ -30,7 +30,8 @@ pub(super) fn of(headers: &HeaderMap) -> Language {
     }
 }
 
-/// Runs a future in a language, on whichever thread polls it.
+/// Runs a future with `language` selected. The language is thread-local, so it is set again for
+/// each poll.
 pub(super) async fn scoped<T>(language: Language, future: impl Future<Output = T>) -> T {
     let mut future = std::pin::pin!(future);
     std::future::poll_fn(|context| language.apply(|| future.as_mut().poll(context))).await
@@ -40,6 +41,7 @@ pub(super) async fn middleware(request: Request, next: Next) -> Response {
     scoped(of(request.headers()), next.run(request)).await
 }
 
+/// Stores the chosen language in a cookie, and redirects to the overview.
 pub(super) async fn choose(Path(tag): Path<String>) -> Response {
     let tag = if prefers_chinese(&tag) { "zh" } else { "en" };
     let cookie = format!("{COOKIE}={tag}; Path=/; HttpOnly; SameSite=Lax; Max-Age=31536000");

@@ -125,6 +125,7 @@ impl Dashboard {
         let state = source.status.state.clone();
         let cluster = endpoint.cluster();
         let watch = StatusWatch::new(source, endpoint);
+
         Ok(Arc::new(Self {
             config,
             cluster,
@@ -141,9 +142,11 @@ impl Dashboard {
     pub(crate) async fn serve(self: &Arc<Self>, shutdown: Shutdown) -> std::io::Result<()> {
         let DashboardConfig { listen, tls, .. } = &self.config;
         let listener = Bounded::bind(*listen, tls.as_ref(), (CONNECTIONS, LIFE)).await?;
+
         let watching = self.clone();
         let stop = shutdown.clone();
         wmall_tasks::spawn(async move { stop.or(watching.watch.run()).await });
+
         let watching = self.clone();
         let stop = shutdown.clone();
         wmall_tasks::spawn(async move {
@@ -151,6 +154,7 @@ impl Dashboard {
                 stop.or(chain.run()).await;
             }
         });
+
         let app = pages::router(self.clone()).into_make_service_with_connect_info::<Caller>();
         wmall_tasks::spawn(async move {
             // No graceful shutdown: open live-update streams would block it.

@@ -155,6 +155,7 @@ impl Dashboard {
         if let Some(peer) = visitor.certificate.as_ref().filter(may_read) {
             return Ok(peer.clone());
         }
+
         let cookie = language::cookie(&visitor.headers, &self.cookie());
         cookie.and_then(|cookie| self.sessions.reader(cookie, &topology.revoked)).ok_or_else(|| {
             let text = "Sign in with a single-use link that is valid for a few minutes. To get one, run:";
@@ -175,6 +176,7 @@ impl Dashboard {
         }
     }
 
+    /// Returns the latest cluster status, or an error page if this node has never reached a leader.
     async fn seen(&self) -> Result<Seen, Refusal> {
         let text = "This metadata node has not reached a leader since it started. Check that a majority of the \
              metadata nodes are running.";
@@ -239,6 +241,8 @@ impl Dashboard {
         }
     }
 
+    /// Renders the overview with `show`, leaving out the details that only operators may see if
+    /// `reader` is a viewer.
     async fn overview(
         &self,
         seen: &Seen,
@@ -275,7 +279,7 @@ impl Dashboard {
     }
 }
 
-/// Returns a user's name, with the role unless the name is that of the role.
+/// Returns a user's name followed by the role, or only the name if the two are equal.
 fn shown(user: &Peer) -> String {
     let name = user.actor().name.to_string();
     let role = user.role.to_string();
@@ -293,6 +297,7 @@ fn parameter(query: Option<&str>, name: &str) -> Option<String> {
         .map(|(_, value)| value.into())
 }
 
+/// Returns the disks that have failed, are quarantined, or are on a node that is not up.
 fn silent(status: &ClusterStatus) -> BTreeSet<DiskId> {
     let counts = |node: &wmall_proto::status::NodeStatus,
                   disk: &wmall_proto::status::DiskStatus| {
@@ -321,6 +326,7 @@ async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Re
             "wmall dashboard",
         ));
     };
+
     let secure = if dashboard.config.url().starts_with("https:") {
         "; Secure"
     } else {
@@ -344,6 +350,7 @@ async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
 /// Streams the sections of the overview page as server-sent events, once per status update.
 async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Refusal> {
     dashboard.reader(&visitor)?;
+
     let seen = dashboard.watch.subscribe();
     let news = futures_util::stream::unfold(
         (dashboard, visitor, seen),
@@ -364,6 +371,7 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
             }
         },
     );
+
     Ok(Sse::new(news)
         .keep_alive(KeepAlive::default())
         .into_response())
@@ -380,6 +388,7 @@ async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visit
 async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
     let reader = shown(&dashboard.reader(&visitor)?);
     let seen = dashboard.seen().await?;
+
     let of_chain = dashboard
         .chain
         .as_ref()
@@ -396,6 +405,7 @@ async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
 async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: Visitor) -> Page {
     let reader = shown(&dashboard.operator(&visitor)?);
     let seen = dashboard.seen().await?;
+
     let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
     let listed = dashboard
         .read(Query::Buckets { after, limit: PAGE }, &seen.survey.status)
@@ -408,6 +418,7 @@ async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: V
     let Ok(Ok(buckets)) = wmall_tasks::blocking(move || source.bucket_usage(&buckets)).await else {
         return Err(unreadable());
     };
+
     Ok(Html(bucket_usage_page(
         dashboard.head(&seen, &reader),
         &buckets,
@@ -423,11 +434,13 @@ async fn bucket(
 ) -> Page {
     let reader = shown(&dashboard.operator(&visitor)?);
     let seen = dashboard.seen().await?;
+
     let bucket = name
         .parse::<BucketName>()
         .map_err(|_| missing("bucket with this name"))?;
     let after = parameter(query.as_deref(), "after").and_then(|name| ObjectName::new(name).ok());
     let prefix = parameter(query.as_deref(), "prefix").unwrap_or_default();
+
     let objects = Query::Objects {
         bucket: bucket.clone(),
         prefix: prefix.clone(),
@@ -439,6 +452,7 @@ async fn bucket(
     else {
         return Err(missing("list of objects"));
     };
+
     Ok(Html(bucket_page(
         dashboard.head(&seen, &reader),
         (&bucket, &prefix),
@@ -454,6 +468,7 @@ async fn download(
     visitor: Visitor,
 ) -> Result<Response, Refusal> {
     dashboard.operator(&visitor)?;
+
     let store = dashboard
         .config
         .store
@@ -465,6 +480,7 @@ async fn download(
         .ok()
         .zip(name)
         .ok_or_else(|| missing("object with this name"))?;
+
     let failed = |why: String| {
         refused(
             StatusCode::BAD_GATEWAY,
@@ -486,6 +502,7 @@ async fn file(
 ) -> Page {
     let reader = shown(&dashboard.operator(&visitor)?);
     let seen = dashboard.seen().await?;
+
     let id = id
         .parse::<FileId>()
         .map_err(|_| missing("file with this CID"))?;
@@ -497,6 +514,7 @@ async fn file(
     else {
         return Err(missing("file with this CID"));
     };
+
     file.chunks.truncate(CHUNKS);
     let mut chunks: Vec<Option<ChunkView>> = Vec::new();
     for chunk in &file.chunks {
@@ -513,6 +531,7 @@ async fn file(
                 .find(|view| file.record.pools.contains(&view.pool)),
         );
     }
+
     Ok(Html(file_page(
         dashboard.head(&seen, &reader),
         &FileFacts {
@@ -525,6 +544,7 @@ async fn file(
 async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visitor) -> Page {
     let reader = shown(&dashboard.reader(&visitor)?);
     let seen = dashboard.seen().await?;
+
     let chain = dashboard
         .chain
         .as_ref()

@@ -22,6 +22,7 @@ const MAX_SESSIONS: usize = 512;
 /// cannot exhaust the global limits.
 const MAX_PER_USER: usize = 8;
 
+/// The user and expiry time of each link, by its key, and of each session, by its cookie.
 #[derive(Default)]
 struct Known {
     links: HashMap<String, (Peer, Instant)>,
@@ -53,6 +54,7 @@ fn evict_oldest_if_full(
 }
 
 impl Sessions {
+    /// Locks the tables and removes expired entries.
     fn lock(&self) -> MutexGuard<'_, Known> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
@@ -67,6 +69,7 @@ impl Sessions {
         evict_oldest_if_full(&mut known.links, MAX_PER_USER, |peer| {
             peer.actor() == who.actor()
         });
+
         let key = secret();
         (known.links.len() < MAX_LINKS).then(|| {
             known
@@ -81,10 +84,12 @@ impl Sessions {
     pub(super) fn enter(&self, key: &str) -> Option<String> {
         let mut known = self.lock();
         let (who, _) = known.links.remove(key)?;
+
         evict_oldest_if_full(&mut known.sessions, MAX_PER_USER, |peer| {
             peer.actor() == who.actor()
         });
         evict_oldest_if_full(&mut known.sessions, MAX_SESSIONS, |_| true);
+
         let cookie = secret();
         known
             .sessions
@@ -123,11 +128,13 @@ mod tests {
         let sessions = Sessions::default();
         let late = eve(1);
         let eve = eve(u64::MAX);
+
         let key = sessions.invite(eve.clone()).unwrap();
         let cookie = sessions.enter(&key).unwrap();
         assert_eq!((sessions.enter(&key), sessions.enter("")), (None, None));
         assert_eq!(sessions.reader(&cookie, &[]), Some(eve.clone()));
         assert_eq!(sessions.reader(&key, &[]), None);
+
         let refused = |before| {
             [Revocation {
                 actor: eve.actor(),
@@ -141,12 +148,14 @@ mod tests {
             "an earlier certificate was"
         );
         assert_eq!(sessions.reader(&cookie, &refused(6)), None);
+
         let cookie = sessions.enter(&sessions.invite(late).unwrap()).unwrap();
         assert_eq!(
             sessions.reader(&cookie, &[]),
             None,
             "its certificate has ended"
         );
+
         // A user who requests many links does not evict other users' links.
         let other = Peer {
             node: "ops".parse().unwrap(),

@@ -63,6 +63,7 @@ impl StatusWatch {
             let seen = self.poll().await;
             self.latest
                 .send_modify(|latest| *latest = seen.or(latest.take()));
+
             // Poll quickly while there are subscribers. A new page request wakes the task through `asked`.
             if self.latest.receiver_count() > 0 {
                 tokio::time::sleep(LIVE).await;
@@ -144,6 +145,8 @@ impl StatusWatch {
         serde_json::from_str(&json).map_err(RpcError::internal)
     }
 
+    /// Fetches the status from the leader, along with the reports that the cluster's feature level
+    /// supports.
     async fn survey_leader(&self) -> Result<(Survey, Vec<GatewayTraffic>), RpcError> {
         let Response::Status(status) = self.ask_leader(MetadataRequest::Status, LIMIT).await?
         else {

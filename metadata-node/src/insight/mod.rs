@@ -35,7 +35,7 @@ fn slots_by_disk(rows: &[wmall_proto::PgRow]) -> BTreeMap<DiskId, u64> {
     slots
 }
 
-/// What the reports keep between requests.
+/// Results that are cached between requests for reports.
 #[derive(Default)]
 pub(crate) struct InsightCaches {
     kept: CachedScan<KeptChunks>,
@@ -43,9 +43,11 @@ pub(crate) struct InsightCaches {
     buckets: CachedScan<Vec<Bucket>>,
     /// The history, and the time of the last usage sample when it was loaded.
     history: Mutex<(u64, Arc<History>)>,
+    /// Held while a plan is computed, so that only one runs at a time.
     planning: Mutex<()>,
 }
 
+/// Builds the reports on work, usage, history and plans from this member's state.
 #[derive(Clone)]
 pub(crate) struct InsightSource {
     pub(crate) status: StatusSource,
@@ -60,7 +62,7 @@ fn sees_buckets(role: Role) -> bool {
 }
 
 impl InsightSource {
-    /// Returns a report as JSON, with what the role may see.
+    /// Returns a report as JSON, limited to the details that `role` may see.
     pub(crate) fn answer(&self, query: &InsightQuery, role: Role) -> Result<String, RpcError> {
         let json = match query {
             InsightQuery::Work => {
@@ -85,6 +87,7 @@ impl InsightSource {
                 } else {
                     Vec::new()
                 };
+
                 let mut records = self.history().map_err(RpcError::internal)?.records.clone();
                 for record in &mut records {
                     let sizes = shown
@@ -96,6 +99,7 @@ impl InsightSource {
                 serde_json::to_string(&records)
             }
         };
+
         json.map_err(RpcError::internal)
     }
 
@@ -114,6 +118,8 @@ impl InsightSource {
         })
     }
 
+    /// Estimates the size of the pieces that readable chunks lack, from each pool's mean piece
+    /// size.
     fn missing_bytes(&self, margins: &Margins) -> u64 {
         let topology = self.status.state.topology();
         let (_, counters) = self.status.state.counters();
@@ -141,6 +147,7 @@ impl InsightSource {
         let (_, counters) = self.status.state.counters();
         let is_empty = |id: &_| counters.pools.get(id).is_none_or(|pool| pool.chunks == 0);
         let topology = self.status.state.topology();
+
         let mut work = Work {
             empty_pools: topology.pools.keys().copied().filter(is_empty).collect(),
             down_disks: Vec::from_iter(
@@ -178,6 +185,7 @@ impl InsightSource {
             };
             work.endangered = self.caches.endangered.get(scanning).unwrap_or_default();
         }
+
         Ok(work)
     }
 
@@ -197,7 +205,8 @@ impl InsightSource {
         Ok(cached.1.clone())
     }
 
-    /// The trend leaves out the lifecycle rules of the `moved` buckets, whose savings were measured in their old pools.
+    /// Collects the disks, pools and growth trend. The trend leaves out the lifecycle rules of the
+    /// `moved` buckets, because their savings were measured in their old pools.
     fn inventory(
         &self,
         topology: &Arc<Topology>,
@@ -236,6 +245,8 @@ impl InsightSource {
         })
     }
 
+    /// Breaks down the used disk space by kind of data. Returns `None` until a scan of the kept
+    /// chunks has finished.
     fn accounts(&self, topology: &Topology, inventory: &Inventory) -> Option<Vec<ByteAccount>> {
         let Graces {
             condemned_ms,
@@ -243,6 +254,7 @@ impl InsightSource {
         } = self.graces;
         let state = self.status.state.clone();
         let is_held = state.counters().1.deletion_held;
+
         let mut holdings = Holdings {
             pools: &Vec::from_iter(
                 inventory
@@ -268,6 +280,7 @@ impl InsightSource {
                 holdings.dead_bytes = holdings.dead_bytes.saturating_add(disk.dead_bytes);
             }
         }
+
         Some(holdings.accounts())
     }
 
@@ -300,6 +313,7 @@ impl InsightSource {
                 .status
                 .state
                 .query(&Query::Versioning(bucket.name.clone()), &Default::default());
+
             BucketUsage {
                 is_versioned: matches!(versioning, Ok(QueryReply::Versioning(state)) if state.is_enabled()),
                 lifecycle: rules.map(Into::into).collect(),
@@ -311,6 +325,7 @@ impl InsightSource {
                 )
             }
         };
+
         Ok(buckets.iter().map(describe).collect())
     }
 

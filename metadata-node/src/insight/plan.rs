@@ -1,4 +1,4 @@
-//! Measures what a scenario refers to, and computes one plan at a time.
+//! Computes capacity plans, one at a time, after measuring the buckets that a scenario would move.
 
 use std::collections::BTreeSet;
 use std::sync::TryLockError;
@@ -13,7 +13,8 @@ use wmall_state::QueryError;
 
 use super::InsightSource;
 
-/// The pages of 1,000 objects that a plan scans. A larger bucket is taken to be wholly in its own pool.
+/// Maximum number of pages of 1,000 objects that a plan scans. A bucket that is too large to scan
+/// is assumed to be entirely in its own pool.
 const MAX_PAGES: usize = 200;
 const MAX_TIME: Duration = Duration::from_secs(50);
 
@@ -29,6 +30,7 @@ impl InsightSource {
         else {
             return Err(RpcError::internal("unexpected reply about a bucket").into());
         };
+
         let request = MoveRequest {
             bucket: name.clone(),
             objects: Selection::default(),
@@ -68,6 +70,7 @@ impl InsightSource {
             .get(name.as_str())
             .copied()
             .unwrap_or(0);
+
         Ok(MeasuredMove {
             from: bucket.pool,
             to: pool.clone(),
@@ -112,6 +115,7 @@ impl InsightSource {
         let inventory = self
             .inventory(&topology, &moved)
             .map_err(RpcError::internal)?;
+
         plan::plan(
             inventory,
             self.status.repairer.snapshot(&topology, Instant::now()),

@@ -10,7 +10,10 @@ use wmall_kv::StoreError;
 
 /// How long a caller waits for a scan that was quick before.
 const MAX_WAIT: Duration = Duration::from_millis(500);
+/// A caller waits for a scan only if there is no previous result, or the previous scan took less
+/// than this.
 const QUICK: Duration = Duration::from_millis(50);
+/// The pause after a scan, as a multiple of the scan's duration.
 const REST_FACTOR: u32 = 20;
 /// A result expires this long after the next scan should have ended.
 const MAX_AGE: Duration = Duration::from_secs(600);
@@ -41,7 +44,8 @@ impl<T> Default for CachedScan<T> {
 }
 
 impl<T: Clone + Send + 'static> CachedScan<T> {
-    /// Returns `None` until a scan has finished. It may block for [`MAX_WAIT`].
+    /// Returns the latest result, and starts `scan` if a new scan is due. Returns `None` until a
+    /// scan has finished. May block for [`MAX_WAIT`].
     pub(super) fn get(
         &self,
         scan: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
@@ -60,7 +64,8 @@ impl<T: Clone + Send + 'static> CachedScan<T> {
             let shared = self.0.clone();
             let run = move || {
                 let started = Instant::now();
-                // An unreadable state database stops the process.
+                // The error can be ignored here, because an unreadable state database stops the
+                // process.
                 let last = scan().ok().map(|value| Finished {
                     value,
                     at: Instant::now(),

@@ -14,9 +14,10 @@ const MAX_ROUNDS: usize = 360;
 
 #[derive(Default)]
 struct Readings {
-    /// Bounded by the number of nodes that this leader has known.
+    /// Each node's last counters and when they arrived. Bounded by the number of nodes that this
+    /// leader has known.
     last: HashMap<NodeName, (Instant, ActivityCounters)>,
-    /// The sum of the nodes that have responded in this round.
+    /// The summed rates of the nodes that have responded in this round.
     round: Option<Activity>,
     rounds: VecDeque<Activity>,
     /// The leader's counters now, and at the end of the last round.
@@ -24,6 +25,7 @@ struct Readings {
     last_load: Option<LoadReading>,
 }
 
+/// The cluster's load in each of the recent probe rounds.
 #[derive(Default)]
 pub(crate) struct ActivityLog(Mutex<Readings>);
 
@@ -36,6 +38,7 @@ impl ActivityLog {
         *self.lock() = Readings::default();
     }
 
+    /// Adds a node's rates since its previous reading to the current round.
     pub(super) fn record(&self, node: &NodeName, new: ActivityCounters, now: Instant) {
         let mut readings = self.lock();
         let Some((then, old)) = readings.last.insert(node.clone(), (now, new)) else {
@@ -56,7 +59,7 @@ impl ActivityLog {
         }
     }
 
-    /// Counts a request that took this long, if it is a client's read or write.
+    /// Counts a request and its duration, if the request is a client's read or write.
     pub(crate) fn count_request(&self, kind: CallKind, took: Duration) {
         use CallKind::{ActFor, Commit, Name, Read, Resolve, WriteBatch};
 

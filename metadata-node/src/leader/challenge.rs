@@ -132,12 +132,14 @@ impl Memory {
             Outcome::Evaded => Outcome::Withheld,
             outcome => outcome,
         };
+
         let last = &mut record.last;
         record.evaded = 0;
         last.push_back(outcome);
         if last.len() > REMEMBERED {
             last.pop_front();
         }
+
         // Only a new failure can trigger a quarantine. Earlier failures were evaluated when they occurred.
         if outcome == Outcome::Proven {
             return None;
@@ -155,12 +157,14 @@ impl Challenger {
         let this = Arc::new(self);
         let room = Arc::new(Semaphore::new(MAX_CONCURRENT));
         let mut memory = Memory::default();
+
         loop {
             tokio::time::sleep(this.every).await;
             if !this.leads() {
                 memory = Memory::default();
                 continue;
             }
+
             let topology = this.state.topology();
             // Forget quarantined disks, so that a released disk starts with a clean history.
             let is_known = |disk: &DiskId, life: &Incarnation| {
@@ -168,6 +172,7 @@ impl Challenger {
                 known.is_some_and(|d| d.incarnation == *life && d.is_trusted())
             };
             memory.0.retain(|(disk, life), _| is_known(disk, life));
+
             let mut running = JoinSet::new();
             for disk in this.disks_to_challenge(&topology) {
                 let this = this.clone();
@@ -180,11 +185,13 @@ impl Challenger {
                     (disk, outcome)
                 });
             }
+
             let mut outcomes = Vec::new();
             while let Some(Ok(done)) = running.join_next().await {
                 this.outcomes.with_label_values(&[done.1.as_str()]).inc();
                 outcomes.push(done);
             }
+
             // If most disks do not respond, the likely cause is the leader's network, so do not blame them.
             let withheld = outcomes
                 .iter()
@@ -199,6 +206,7 @@ impl Challenger {
                     this.liveness
                         .count_challenge(disk.id, outcome == Outcome::Proven);
                 }
+
                 let Some(why) = memory.record((disk.id, disk.incarnation), outcome) else {
                     continue;
                 };
@@ -207,6 +215,7 @@ impl Challenger {
                     disk = %disk.id, node = %disk.node, why,
                     "quarantining a disk"
                 );
+
                 let id = disk.id;
                 let incarnation = disk.incarnation;
                 let command = Command::Quarantine {
@@ -240,6 +249,7 @@ impl Challenger {
             .collect()
     }
 
+    /// Challenges a disk for a random piece, and proposes a repair ticket if the proof fails.
     async fn challenge(&self, topology: &Topology, disk: &DiskInfo) -> Outcome {
         let state = self.state.clone();
         let id = disk.id;
@@ -259,6 +269,7 @@ impl Challenger {
         let Some(node) = topology.nodes.get(&disk.node) else {
             return Outcome::Unclear;
         };
+
         let challenge = Challenge {
             disk: disk.id,
             pool: expected.pool,
@@ -268,6 +279,7 @@ impl Challenger {
                 % leaves(expected.piece_length),
             nonce: wmall_runtime::random::bytes(),
         };
+
         let target = Target::data(&node.name, &node.address);
         let mut outcome = self.ask(&target, disk, &challenge, &expected).await;
         if outcome == Outcome::Withheld {
@@ -280,12 +292,14 @@ impl Challenger {
                 false => self.ask(&target, disk, &challenge, &expected).await,
             };
         }
+
         if matches!(
             outcome,
             Outcome::Proven | Outcome::Unclear | Outcome::Evaded
         ) {
             return outcome;
         }
+
         // The piece may have been deleted or moved, or the node may have died, since the challenge was sent.
         let silent = self.liveness.silent(&self.state.topology(), Instant::now());
         if silent.contains(&disk.id)
@@ -296,11 +310,13 @@ impl Challenger {
         {
             return Outcome::Unclear;
         }
+
         tracing::warn!(
             name: "a_challenge_failed",
             ?outcome, disk = %disk.id, node = %disk.node, chunk = %expected.chunk,
             "disk failed a challenge"
         );
+
         let vouched = self.has_vouched(disk, &expected);
         if outcome == Outcome::Failed {
             let bad = Command::ReportBad {
@@ -315,9 +331,12 @@ impl Challenger {
                 );
             }
         }
+
         if vouched { outcome } else { Outcome::Unclear }
     }
 
+    /// Whether the disk's node has seen the chunk's commit in the commit feed, or has had enough
+    /// time to do so.
     fn has_vouched(&self, disk: &DiskInfo, expected: &Expected) -> bool {
         let epoch = self.state.counters().1.feed_epoch;
         self.liveness
@@ -366,6 +385,7 @@ impl Challenger {
                 &answer.proof,
             )
         };
+
         if names_it && signed() && proven() {
             Outcome::Proven
         } else {
@@ -394,11 +414,13 @@ mod tests {
         let mut memory = Memory::default();
         let disk = (DiskId(1), Incarnation([1; 16]));
         let mut note = |outcome| memory.record(disk, outcome);
+
         assert_eq!(note(Outcome::Failed), None);
         assert_eq!(note(Outcome::Withheld), None);
         (0..20).for_each(|_| assert_eq!(note(Outcome::Unclear), None));
         (0..13).for_each(|_| assert_eq!(note(Outcome::Proven), None));
         assert!(note(Outcome::Failed).unwrap().contains("3 of its last 16"));
+
         // Push the earlier failures out of the history.
         (0..16).for_each(|_| drop(note(Outcome::Proven)));
         assert_eq!(note(Outcome::Failed), None);
@@ -414,10 +436,12 @@ mod tests {
         let mut memory = Memory::default();
         let disk = (DiskId(1), Incarnation([1; 16]));
         let mut note = |outcome| memory.record(disk, outcome);
+
         for _ in 0..2 {
             (0..PATIENCE).for_each(|_| assert_eq!(note(Outcome::Evaded), None));
             assert_eq!(note(Outcome::Evaded), None);
         }
+
         assert_eq!(note(Outcome::Proven), None);
         assert!(note(Outcome::Failed).is_some());
         assert_eq!(note(Outcome::Proven), None, "it was judged for the three");

@@ -158,7 +158,8 @@ impl ClusterClock {
         (lags && self.state.feature_level() >= WALL_CLOCK).then_some(wall_ms)
     }
 
-    /// Returns the time at which a new period starts.
+    /// Returns the start time for a period that a user sets: the wall-clock time while the cluster
+    /// clock lags, and otherwise the cluster time.
     pub(crate) fn date_ms(&self) -> u64 {
         self.wall_ms().unwrap_or_else(|| self.now_ms())
     }
@@ -179,6 +180,7 @@ impl ClusterClock {
         if readings.len() < 3 {
             return false;
         }
+
         let own = wmall_runtime::clock::now_ms();
         median(readings.into_iter().map(|(_, ms)| ms).collect())
             .is_some_and(|middle| own.abs_diff(middle) > MAX_LEADER_SKEW_MS)
@@ -203,6 +205,7 @@ impl ClusterClock {
             memory.seen = Some((stored.now_ms, now));
         }
         let seen_at = memory.seen.map_or(now, |(_, at)| at);
+
         if !self.raft.get().is_some_and(is_leader) {
             memory.last = None;
             memory.leading_since = None;
@@ -213,11 +216,13 @@ impl ClusterClock {
             .now_ms(now);
             return followed(stored.now_ms, moved_ms, wmall_runtime::clock::now_ms());
         }
+
         memory.leading_since.get_or_insert(now);
         let (last, at) = memory
             .last
             .filter(|(last, _)| last.now_ms >= stored.now_ms)
             .unwrap_or((stored, seen_at));
+
         // The clock may jump only once, so wait until enough nodes have reported their time.
         let enough = !last.may_jump || self.has_heard_enough(&memory, now);
         let readings = if enough {
@@ -225,6 +230,7 @@ impl ClusterClock {
         } else {
             None
         };
+
         let elapsed_ms = now.saturating_duration_since(at).as_millis() as u64;
         let now_ms = advance(
             last,
@@ -233,9 +239,11 @@ impl ClusterClock {
                 .map(|r| r.into_iter().map(|(_, ms)| ms).collect())
                 .and_then(median),
         );
+
         memory
             .heard
             .retain(|_, heard| now.saturating_duration_since(heard.at) < REPORT_TTL);
+
         // Keep the old reading until the clock advances, so that frequent calls do not lose fractions of a
         // millisecond.
         if now_ms > last.now_ms || last.may_jump {
@@ -275,6 +283,7 @@ impl ClusterClock {
             .filter(|(_, heard)| now.saturating_duration_since(heard.at) < REPORT_TTL);
         let others = fresh.map(|(name, heard)| (name.clone(), heard.now_ms(now)));
         let readings: Vec<(String, u64)> = others.chain([own]).collect();
+
         let metrics = self.raft.get()?.metrics();
         let members: Vec<String> = {
             let metrics = metrics.borrow();
@@ -284,6 +293,7 @@ impl ClusterClock {
                 .filter_map(|id| Some(membership.get_node(&id)?.name.clone()))
                 .collect()
         };
+
         let heard = members
             .iter()
             .filter(|name| readings.iter().any(|(of, _)| of == *name))
@@ -303,6 +313,7 @@ impl ClusterClock {
                 ..Clocks::default()
             };
         };
+
         let of = |(name, ms): (String, u64)| {
             let off_ms = ms.cast_signed().saturating_sub(middle.cast_signed());
             Some(ClockStatus {
@@ -312,6 +323,7 @@ impl ClusterClock {
         };
         let mut all: Vec<ClockStatus> = readings.into_iter().filter_map(of).collect();
         all.sort_by(|a, b| a.name.cmp(&b.name));
+
         let behind_ms = middle.saturating_sub(now_ms);
         let ahead_ms = now_ms.saturating_sub(middle);
         Clocks {
@@ -387,11 +399,13 @@ mod tests {
     fn clock_advances_at_most_twice_as_fast_when_a_majority_is_ahead() {
         const YEAR: u64 = 365 * 86_400_000;
         let mut now = clock(1000);
+
         // For three seconds all clocks are a year ahead.
         for _ in 0..30 {
             now = clock(advance(now, 100, Some(now.now_ms + YEAR)));
         }
         assert_eq!(now.now_ms, 1000 + 6000);
+
         // Once the clocks are correct again, the cluster clock waits for them to catch up.
         assert_eq!(advance(now, 100, Some(4100)), 7000);
         assert_eq!(advance(now, 100, Some(7100)), 7100);
@@ -402,6 +416,7 @@ mod tests {
         let new = Clock::default();
         assert_eq!(advance(new, 0, Some(1_700_000_000_000)), 1_700_000_000_000);
         assert_eq!(advance(new, 0, None), 0);
+
         let restored = Clock {
             now_ms: 5000,
             may_jump: true,

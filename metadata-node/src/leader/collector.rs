@@ -22,8 +22,9 @@ use crate::types::Raft;
 const ROUND: Duration = Duration::from_secs(1);
 /// Maximum age of the last entry's timestamp, in milliseconds, before the leader proposes a `Tick`.
 const TICK_MS: u64 = 60_000;
-/// Maximum number of expired items per command. `CHUNKS` is the limit for chunks and upload parts.
+/// Maximum number of expired items per command.
 const PAGE: usize = 256;
+/// Maximum number of chunks or upload parts per command.
 const CHUNKS: usize = 4096;
 /// Maximum number of chunk references that one `ReleaseLists` command releases.
 const MAX_RELEASED_CHUNKS: u64 = 8192;
@@ -71,6 +72,7 @@ impl Collector {
             } else {
                 Ok(false)
             };
+
             match more {
                 Ok(true) => {}
                 Ok(false) => tokio::time::sleep(ROUND).await,
@@ -97,6 +99,7 @@ impl Collector {
         if self.clock.is_pending() {
             return Ok(false);
         }
+
         let (_, counters) = self.state.counters();
         if counters.feed_epoch == NO_EPOCH {
             // Use the later of the two clocks, so that a lagging one cannot reuse versions of an earlier
@@ -107,6 +110,7 @@ impl Collector {
                 .propose(None, Command::BeginEpoch { epoch, rows_from })
                 .await?;
         }
+
         if counters.feature_level == 0 {
             let raise = |level| Command::Operate(Operate::RaiseFeatureLevel(level));
             match self.proposer.propose(None, raise(self.first_level)).await {
@@ -120,9 +124,11 @@ impl Collector {
                 raised => drop(raised?),
             }
         }
+
         if now > self.state.clock().now_ms.saturating_add(TICK_MS) {
             self.proposer.propose(None, Command::Tick).await?;
         }
+
         let mut more = self.state.is_indexing().map_err(RpcError::internal)?;
         if more {
             self.proposer
@@ -132,8 +138,10 @@ impl Collector {
                 )
                 .await?;
         }
+
         let due = self.state.due(now, PAGE).map_err(RpcError::internal)?;
-        // A restore may have brought back the removal of an object that was undeleted later.
+        // Expire nothing while deletion is held: a restore may have brought back the removal of an
+        // object that was later undeleted.
         if !due.is_empty() && !counters.deletion_held {
             // A bucket is removed in steps and stays due until the last one.
             more |= due.len() == PAGE
@@ -142,6 +150,7 @@ impl Collector {
                     .any(|(_, what)| matches!(what, Due::Bucket(_) | Due::Multipart(_)));
             self.proposer.propose(None, Command::Expire(due)).await?;
         }
+
         let lists = self
             .state
             .waiting_lists(MAX_RELEASED_CHUNKS)
@@ -152,9 +161,11 @@ impl Collector {
                 .propose(None, Command::ReleaseLists(lists))
                 .await?;
         }
+
         if counters.deletion_held {
             return Ok(more);
         }
+
         let up_to = now.saturating_sub(self.graces.condemned_ms);
         let chunks = self
             .state
@@ -166,6 +177,7 @@ impl Collector {
                 .propose(None, Command::DeleteChunks(chunks))
                 .await?;
         }
+
         // Advance the fence in steps of 1/24 of the grace period, to avoid a Raft entry in every round.
         let before_ms = now.saturating_sub(self.graces.upload_ms);
         if before_ms
@@ -177,6 +189,7 @@ impl Collector {
                 .propose(None, Command::FenceUploads { before_ms })
                 .await?;
         }
+
         let parts = self
             .state
             .fenced_parts(CHUNKS)
@@ -187,6 +200,7 @@ impl Collector {
                 .propose(None, Command::DropParts(parts))
                 .await?;
         }
+
         Ok(more)
     }
 }

@@ -17,10 +17,12 @@ struct Reported {
 pub(crate) struct GatewayReports(Mutex<HashMap<NodeName, Reported>>);
 
 impl GatewayReports {
-    /// Records a report, and prunes those of gateways that are no longer `known`.
+    /// Records a report, and prunes the reports of gateways that are not in `known`, which must be
+    /// sorted.
     pub(crate) fn record(&self, name: &NodeName, report: GatewayReport, known: &[NodeName]) {
         let mut reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         reports.retain(|name, _| known.binary_search(name).is_ok());
+
         let traffic = reports.get(name).and_then(|last| last.traffic);
         reports.insert(
             name.clone(),

@@ -1,4 +1,5 @@
-//! Admits moves between pools by the disk use that they will cause, so that users can still write.
+//! Admission control for moves between pools: reserves disk space for each move, so that users can
+//! still write.
 //!
 //! A move takes its space at once, but its old pieces may stay on disk for as long as
 //! `upload_grace`. So only the disks' reports show what has been freed.
@@ -15,7 +16,7 @@ use wmall_state::State;
 use super::liveness::Liveness;
 use super::space::Space;
 
-/// Written bytes are in the disks' reports after this long.
+/// The time that written bytes take to appear in the disks' reports.
 const REPORT_DELAY: Duration = Duration::from_secs(3);
 const MEASURE_EVERY: Duration = Duration::from_millis(250);
 
@@ -51,7 +52,8 @@ pub(super) struct Headroom {
     reserved_bytes: Arc<AtomicU64>,
 }
 
-/// The space of one move. It counts until [`REPORT_DELAY`] after it is dropped.
+/// The space reserved for one move. It is released [`REPORT_DELAY`] after the reservation is
+/// dropped.
 pub(super) struct Reservation {
     all: Arc<AtomicU64>,
     bytes: u64,
@@ -69,8 +71,8 @@ impl Drop for Reservation {
 }
 
 impl Headroom {
-    /// Reserves the space of a move. Waits while only other moves are in its way, each of which ends
-    /// or fails. The error is a message for the operator.
+    /// Reserves the disk space for a move. Waits if the move would fit without the reservations of
+    /// other moves, which eventually finish or fail. The error is a message for the operator.
     pub(super) async fn reserve(
         &self,
         state: &State,

@@ -1,4 +1,5 @@
-//! Rewrites the chunks that one pool has lost from their copies in another, while this member leads.
+//! Restores chunks that one pool has lost from copies in another pool, while this member is the
+//! leader.
 //!
 //! Data nodes backfill only within a pool. A second copy exists if another bucket has the same
 //! content, or if a user has uploaded a moved object again.
@@ -15,7 +16,7 @@ use wmall_proto::{FileId, RpcError};
 use super::reencode::Reencoder;
 use crate::types::Raft;
 
-/// The pause after a pass is its own duration, and at least this.
+/// Minimum pause between passes. After a longer pass, the pause lasts as long as the pass did.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs until aborted.
@@ -32,6 +33,7 @@ pub(super) async fn run(raft: Raft, reencoder: Arc<Reencoder>) {
     }
 }
 
+/// If any chunk is lost, tries to repair each file that is stored in several pools.
 async fn pass(reencoder: &Reencoder) -> Result<(), ClientError> {
     let state = reencoder.state.clone();
     let topology = state.topology();
@@ -59,6 +61,7 @@ async fn pass(reencoder: &Reencoder) -> Result<(), ClientError> {
             }
         }
     }
+
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Takes the records of the history of usage.
+//! Builds the records of the usage history.
 
 use wmall_kv::StoreError;
 use wmall_proto::capacity::CapacityReport;
@@ -6,7 +6,8 @@ use wmall_proto::insight::UsageRecord;
 use wmall_proto::pool::Bucket;
 use wmall_state::State;
 
-/// Bounds the size of a record, and the number of a metric's series.
+/// Maximum number of buckets reported. Bounds the size of a record and the number of series per
+/// metric.
 const MAX_BUCKETS: usize = 256;
 
 pub(crate) fn largest_buckets(state: &State) -> Result<Vec<Bucket>, StoreError> {

@@ -58,18 +58,22 @@ impl LinkMonitor {
     pub(crate) async fn run(self: Arc<Self>, every: Duration) {
         loop {
             tokio::time::sleep(every).await;
+
             let nodes = if crate::raft::is_leader(&self.raft) {
                 self.nodes()
             } else {
                 Vec::new()
             };
             let mut status = self.measure(&nodes).await;
-            // A node may have started or stopped between two probes, and a first round trip may be slow.
+
+            // Measure again before reporting a change: a node may have started or stopped between
+            // two probes, and the first round trip may be slow.
             let faults =
                 |status: &NetworkStatus| (status.describe_broken(), status.critical_sites.clone());
             if faults(&status) != faults(&self.latest()) {
                 status = self.measure(&nodes).await;
             }
+
             *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = status;
         }
     }
@@ -97,6 +101,8 @@ impl LinkMonitor {
             .collect()
     }
 
+    /// Returns the nodes to probe: the metadata nodes and one responsive data node per zone, up to
+    /// `MAX_PROBED`.
     pub(crate) fn nodes(&self) -> Vec<Target> {
         let topology = self.state.topology();
         let up = topology
@@ -107,6 +113,7 @@ impl LinkMonitor {
             up.rev()
                 .map(|node| (&node.zone, Target::data(&node.name, &node.address))),
         );
+
         self.members()
             .into_iter()
             .chain(by_zone.into_values())
@@ -124,6 +131,7 @@ impl LinkMonitor {
             self.probe(from, nodes.iter().filter(is_used).collect())
         });
         let mut links = join_all(probes).await.concat();
+
         let reached = links
             .iter()
             .filter(|link| link.path.is_some())
@@ -149,11 +157,13 @@ impl LinkMonitor {
         !reaching.is_empty() && !reaching.contains(&self.endpoint.peer().node.as_str())
     }
 
-    /// Returns no links if `from` does not respond.
+    /// Measures the links from `from` to each node in `to`. Returns no links if `from` does not
+    /// respond.
     async fn probe(&self, from: &Target, to: Vec<&Target>) -> Vec<Link> {
         if from.address.is_loopback() || self.state.counters().1.feature_level < WIDE_AREA {
             return Vec::new();
         }
+
         let nodes = to
             .iter()
             .map(|to| (to.role, to.node.clone(), to.address.clone()))
@@ -170,6 +180,7 @@ impl LinkMonitor {
                 _ => Vec::new(),
             }
         };
+
         std::iter::zip(to, paths)
             .map(|(to, path)| Link {
                 from: from.node.to_string(),
@@ -187,6 +198,7 @@ impl LinkMonitor {
             .iter()
             .filter(|member| !site.contains(member.name.as_str()))
             .count();
+
         let zones = BTreeSet::from_iter(
             topology
                 .nodes
@@ -200,6 +212,7 @@ impl LinkMonitor {
                 .node_of(*disk)
                 .is_some_and(|node| !zones.contains(&node.zone))
         });
+
         let refusing = |disks| refusing_groups(&topology, &disks);
         2 * members_left <= topology.members.len()
             || refusing(disks_left.collect()) > refusing(topology.disks.keys().copied().collect())

@@ -56,7 +56,7 @@ struct Memory {
     refused: HashMap<NodeName, (Instant, Instant)>,
     /// Each disk's passed and failed challenges. Bounded by the number of disks that this leader has known.
     challenges: HashMap<DiskId, (u64, u64)>,
-    /// Tells these counts from those of other leaders.
+    /// A random id that distinguishes these challenge counts from the counts of other leaders.
     tally: u64,
 }
 
@@ -98,7 +98,7 @@ impl Liveness {
         }
     }
 
-    /// Counts a disk's challenge.
+    /// Records that a disk passed or failed a challenge.
     pub(crate) fn count_challenge(&self, disk: DiskId, has_passed: bool) {
         let mut memory = self.lock();
         let (passed, failed) = memory.challenges.entry(disk).or_default();
@@ -159,6 +159,7 @@ impl Liveness {
         if asked.0 != successor {
             *asked = (successor, now);
         }
+
         let Some(at) = heard else {
             return (now.saturating_duration_since(asked.1) >= FIRST_HEARTBEAT_WAIT)
                 .then_some(true);
@@ -194,18 +195,21 @@ impl Liveness {
     pub fn hear(&self, heartbeat: Heartbeat, now: Instant) {
         let disks = heartbeat.disks.into_iter().map(|d| (d.disk, d)).collect();
         let feed = (heartbeat.feed_epoch, heartbeat.feed);
+
         let mut memory = self.lock();
         let before = memory.heard.remove(&heartbeat.node);
         let gapless = before
             .as_ref()
             .filter(|b| now.saturating_duration_since(b.at) < self.suspect_after);
         let since = gapless.map_or(now, |b| b.since);
+
         let comes_back = before.is_some() && gapless.is_none();
         let mut returns = before.map(|b| b.returns).unwrap_or_default();
         if comes_back {
             returns.push_back(now);
             returns.drain(..returns.len().saturating_sub(MAX_RETURNS));
         }
+
         let heard = Heard {
             at: now,
             since,
@@ -257,6 +261,7 @@ impl Liveness {
         let Some(since) = memory.leading_since else {
             return (NodeState::Up, None, BTreeMap::new());
         };
+
         let heard = memory.heard.get(node);
         let silent = now.saturating_duration_since(heard.map_or(since, |h| h.at.max(since)));
         let patience = if heard.is_some() {
@@ -271,6 +276,7 @@ impl Liveness {
         } else {
             NodeState::Up
         };
+
         let disks = heard.map(|h| h.disks.clone()).unwrap_or_default();
         (state, heard.map(|_| silent), disks)
     }
@@ -314,6 +320,7 @@ mod tests {
         let node = NodeName::new("data-1").unwrap();
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);
+
         liveness.leads(true, start);
         assert_eq!(
             liveness.of(&node, at(5)).0,
@@ -321,6 +328,7 @@ mod tests {
             "it may still look for the new leader"
         );
         assert_eq!(liveness.of(&node, at(6)).0, NodeState::Suspect);
+
         let heartbeat = Heartbeat {
             node: node.clone(),
             process: [0; 16],
@@ -336,6 +344,7 @@ mod tests {
         liveness.hear(heartbeat.clone(), at(4));
         assert!(liveness.heard_after(&node, at(3)) && !liveness.heard_after(&node, at(4)));
         assert_eq!(liveness.led_for(at(5)), Some(Duration::from_secs(5)));
+
         // The last heartbeat was at 4 s. A successor must wait until the node has been silent long enough.
         let has_gone = |successor, at_s| liveness.has_gone(&node, [successor; 16], at(at_s));
         assert_eq!(
@@ -346,21 +355,26 @@ mod tests {
             [5, 6, 7].map(|at_s| has_gone(2, at_s)),
             [None, None, Some(true)]
         );
+
         assert!(liveness.refuse(&node, at(8)), "both run");
         assert!(!liveness.refuse(&node, at(38)), "that is another one");
         liveness.admit(&node);
         assert!(!liveness.refuse(&node, at(39)));
+
         let unheard = NodeName::new("data-2").unwrap();
         let has_gone = |at_s| liveness.has_gone(&unheard, [1; 16], at(at_s));
         assert_eq!([5, 9, 10].map(has_gone), [None, None, Some(true)]);
+
         assert_eq!(
             liveness.of(&node, at(5)),
             (NodeState::Up, Some(Duration::from_secs(1)), BTreeMap::new())
         );
         assert_eq!(liveness.of(&node, at(604)).0, NodeState::Down);
+
         let followed = |at_s, place| liveness.has_followed(&node, place, at(at_s));
         assert!(followed(5, (0, 0)) && !followed(5, (0, 1)) && !followed(5, (7, 0)));
         assert!(followed(604, (7, 9)), "it has had the time");
+
         assert_eq!(liveness.returns(&node, at(604)), 0);
         liveness.hear(heartbeat, at(604));
         assert_eq!(
@@ -370,6 +384,7 @@ mod tests {
             ),
             (1, 0)
         );
+
         liveness.leads(false, at(605));
         assert_eq!(liveness.led_for(at(606)), None);
         liveness.leads(true, at(700));

@@ -1,8 +1,9 @@
 //! Runs the jobs that move objects between pools, and the lifecycle rules, while this member is the leader.
 //!
-//! Each bucket has a task that moves and one that expires. A task is aborted when its job is paused or its rules change.
-//! A bucket's move rules wait while it has a running or paused job.
-//! An aborted task leaves only uncommitted pieces, so a new leader simply continues from the job's saved position.
+//! Each bucket has up to two tasks: one moves objects and one expires them. A task is aborted when
+//! its job is paused or its rules change. A bucket's move rules wait while the bucket has a running
+//! or paused job. An aborted task leaves only uncommitted pieces, so a new leader continues from
+//! the job's saved position.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +26,7 @@ use super::reencode::{Pace, Reencoder};
 use crate::types::Raft;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Files of one bucket that move at the same time.
+/// Maximum number of files of one bucket that move concurrently.
 const CONCURRENT: usize = 64;
 /// Delay after a failure.
 const RETRY: Duration = Duration::from_secs(5);
@@ -40,7 +41,7 @@ struct Report {
     savings: Savings,
 }
 
-/// What the leader's tasks have found out about each bucket.
+/// For each task, why it is stalled and how much space its bucket's rules will free.
 #[derive(Default)]
 pub(crate) struct MoverReports(Mutex<BTreeMap<Task, Report>>);
 
@@ -63,7 +64,8 @@ impl MoverReports {
     pub(crate) fn savings_except(&self, buckets: &[&wmall_proto::BucketName]) -> Savings {
         let mut all = Savings::default();
         let reports = self.lock();
-        // Both tasks of a bucket count all its rules.
+        // Both tasks of a bucket report the savings of all its rules, so use only one report per
+        // bucket.
         let by_bucket = BTreeMap::from_iter(
             reports
                 .iter()
@@ -93,6 +95,7 @@ struct Task {
     kind: RuleKind,
 }
 
+/// The job or the rules that a task carries out. The task is restarted when this value changes.
 #[derive(Clone, PartialEq)]
 enum Work {
     Job {
@@ -128,16 +131,20 @@ impl Mover {
             this.raft.clone(),
             this.reencoder.clone(),
         )));
+
         let mut running = BTreeMap::<Task, (Work, AbortOnDropHandle<()>)>::new();
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            // An unreadable state database stops the process.
+
+            // The error can be ignored here, because an unreadable state database stops the
+            // process.
             let wanted = this.wanted().unwrap_or_default();
             running
                 .retain(|task, (work, _)| wanted.get(task).is_some_and(|(next, _)| next == work));
             this.reports
                 .lock()
                 .retain(|task, _| running.contains_key(task));
+
             for (task, (work, cursor)) in wanted {
                 running.entry(task.clone()).or_insert_with(|| {
                     (
@@ -151,6 +158,7 @@ impl Mover {
         }
     }
 
+    /// Returns the tasks that should be running, each with the cursor to start from.
     fn wanted(&self) -> Result<BTreeMap<Task, (Work, Cursor)>, StoreError> {
         let mut all = BTreeMap::new();
         let awaits_review = self.state.counters().1.deletion_held;
@@ -161,6 +169,7 @@ impl Mover {
         {
             return Ok(all);
         }
+
         for (bucket, rules) in self.state.lifecycles()? {
             for rule in rules.iter().filter(|rule| !rule.filter.is_disabled) {
                 let task = Task {
@@ -171,6 +180,7 @@ impl Mover {
                     .or_insert_with(|| (Work::Rules(rules.clone()), Cursor::default()));
             }
         }
+
         for stored in self
             .state
             .move_jobs()?
@@ -185,6 +195,7 @@ impl Mover {
                 all.remove(&task);
                 continue;
             }
+
             let work = Work::Job {
                 number: stored.job.number,
                 request: stored.request,
@@ -192,6 +203,7 @@ impl Mover {
             };
             all.insert(task, (work, stored.cursor));
         }
+
         Ok(all)
     }
 
@@ -219,6 +231,7 @@ impl Mover {
         let started_ms = self.clock.date_ms();
         let mut scanning = Duration::ZERO;
         let pass = self.pass(task, work, cursor, &mut scanning).await?;
+
         let wait = match work {
             _ if pass == Pass::Failed => RETRY,
             Work::Rules(rules) => Duration::from_millis(
@@ -248,6 +261,8 @@ impl Mover {
         Ok(wait.max(10 * scanning))
     }
 
+    /// Expires or moves the due objects from `cursor` to the end of the bucket. Adds the time spent
+    /// scanning to `scanning`.
     async fn pass(
         &self,
         task: &Task,
@@ -263,6 +278,7 @@ impl Mover {
         let pace = Pace::default();
         let mut pass = Pass::NothingDue;
         let mut savings = Savings::default();
+
         loop {
             let started = Instant::now();
             let page = self
@@ -270,6 +286,7 @@ impl Mover {
                 .await?;
             *scanning += started.elapsed();
             savings.merge(&page.savings);
+
             if !page.expired.is_empty() {
                 if let Some(mirror) = self
                     .state
@@ -285,6 +302,7 @@ impl Mover {
                     self.reports.stall(task, reason);
                     pass = Pass::Failed;
                 }
+
                 self.proposer
                     .propose(
                         None,
@@ -292,6 +310,7 @@ impl Mover {
                     )
                     .await?;
             }
+
             let has_moves = !page.moves.is_empty();
             let purpose = Purpose::Move {
                 bucket: page.bucket,
@@ -315,6 +334,7 @@ impl Mover {
                     Pass::Failed
                 });
             }
+
             *cursor = page.next.unwrap_or_default();
             if let Some(number) = job.filter(|_| has_moves) {
                 self.proposer
@@ -325,6 +345,7 @@ impl Mover {
                 break;
             }
         }
+
         self.reports.end_pass(task, pass, savings);
         Ok(pass)
     }

@@ -91,6 +91,7 @@ impl Proposer {
     ) -> Self {
         let (queue, waiting) = mpsc::channel((COMMANDS.room + COMMANDS.reserve) as usize);
         wmall_tasks::spawn(run(raft, clock, waiting));
+
         let commands = Room::new(COMMANDS);
         let bytes = Room::new(BYTES);
         let own = Arc::new(Actor {
@@ -184,6 +185,7 @@ impl Proposer {
             RpcError::new(ErrorCode::Busy, reason)
                 .hint("reduce the number of concurrent requests and retry")
         };
+
         let command = self
             .commands
             .try_take(holder.clone(), privileged, 1)
@@ -203,6 +205,7 @@ impl Proposer {
 
     async fn agree(&self, holder: Holder, envelope: Envelope) -> Result<Response, RpcError> {
         let _frame = Frame::enter("waiting for a quorum");
+
         // Let the retry of an applied command through even when space is low: it only returns the stored
         // response.
         let answered = envelope
@@ -212,12 +215,14 @@ impl Proposer {
         if envelope.command.grows() && !answered {
             self.volumes.check()?;
         }
+
         let bytes = codec::encode(&envelope).len();
         if bytes > MAX_COMMAND {
             let reason =
                 format!("the command is {bytes} bytes long, but the limit is {MAX_COMMAND} bytes");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
+
         let (reply, answer) = oneshot::channel();
         let full = || {
             RpcError::new(
@@ -234,6 +239,7 @@ impl Proposer {
                 reply,
             })
             .map_err(|_| full())?;
+
         match self
             .replication
             .timeout(TIMEOUT, self.replication.share(answer))
@@ -253,6 +259,7 @@ impl Proposer {
     }
 }
 
+/// Batches queued commands into Raft entries, and sends each command's response to its caller.
 async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<Waiting>) {
     let places = Arc::new(Semaphore::new(IN_FLIGHT));
     while let Some(first) = commands.recv().await {
@@ -263,6 +270,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         if first.reply.is_closed() {
             continue;
         }
+
         let mut bytes = first.bytes;
         let mut batch = vec![first];
         while batch.len() < MAX_COMMANDS && bytes < MAX_BYTES {
@@ -273,6 +281,7 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
             bytes += next.bytes;
             batch.push(next);
         }
+
         let (mut envelopes, replies): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|w| (w.envelope, w.reply)).unzip();
         let wall_clock = clock.wall_ms().map(|ms| Envelope {
@@ -282,10 +291,12 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
         });
         let added = usize::from(wall_clock.is_some());
         envelopes.splice(..0, wall_clock);
+
         let payload = Bytes::from(codec::encode(&Batch {
             now_ms: clock.stamp(),
             items: envelopes,
         }));
+
         // A committed entry that cannot be decoded would halt every member permanently.
         if payload.len() > TEST_DECODE_ABOVE && codec::decode::<Batch>(&payload).is_err() {
             let code = if replies.len() > 1 {
@@ -300,10 +311,12 @@ async fn run(raft: Raft, clock: Arc<ClusterClock>, mut commands: mpsc::Receiver<
             }
             continue;
         }
+
         let raft = raft.clone();
         wmall_tasks::spawn(async move {
             let outcome = raft.client_write(payload).await;
             drop(place);
+
             let answers = outcome
                 .map_err(|e| refused(&e))
                 .and_then(|r| decode_answers(&r.data, added + replies.len()));
@@ -334,6 +347,7 @@ fn decode_answers(
             "the number of responses does not match the number of commands in the Raft entry",
         ));
     }
+
     Ok(encoded
         .iter()
         .map(|b| codec::decode(b).map_err(RpcError::internal).and_then(|a| a))
@@ -387,6 +401,7 @@ mod tests {
         });
         let store = wmall_kv::MemoryStore::default();
         let state = Arc::new(State::open(Box::new(store)).unwrap());
+
         for bytes in [1, MAX_COMMAND] {
             let commands = Room::new(COMMANDS);
             let room = Room::new(BYTES);
@@ -399,8 +414,10 @@ mod tests {
                 volumes: volumes.clone(),
                 state: state.clone(),
             };
+
             let first = fill(&proposer, Role::Client, "first", bytes);
             assert_eq!(first.len(), if bytes == 1 { 1536 } else { 6 });
+
             let mut others = Vec::new();
             for n in 0..100 {
                 others.extend(fill(&proposer, Role::Client, &format!("other-{n}"), bytes));
@@ -410,6 +427,7 @@ mod tests {
                 0,
                 "a hundred fill it"
             );
+
             assert!(!fill(&proposer, Role::Admin, "operator", bytes).is_empty());
             assert!(!fill(&proposer, Role::Metadata, "metadata-1", bytes).is_empty());
         }

@@ -56,6 +56,7 @@ impl Failures {
             failures.remove(&node.name);
             return;
         }
+
         let entry = failures
             .entry(node.name.clone())
             .or_insert_with(|| (node.address.clone(), 0));
@@ -96,10 +97,12 @@ impl Reach {
                 this.activity.clear();
                 continue;
             }
+
             let topology = this.state.topology();
             this.failures
                 .lock()
                 .retain(|node, _| topology.nodes.contains_key(node));
+
             let mut running = JoinSet::new();
             for node in topology
                 .nodes
@@ -114,6 +117,7 @@ impl Reach {
                     this.call(&node).await;
                 });
             }
+
             while running.join_next().await.is_some() {}
             this.end_round();
         }
@@ -196,14 +200,17 @@ mod tests {
         };
         let failures = Failures::default();
         assert_eq!(failures.of(&at(1)), 0);
+
         (0..3).for_each(|_| failures.record(&at(1), false));
         assert_eq!((failures.of(&at(1)), failures.of(&at(2))), (3, 0));
+
         failures.record(&at(2), false);
         assert_eq!(
             (failures.of(&at(1)), failures.of(&at(2))),
             (0, 1),
             "another address is another way"
         );
+
         failures.record(&at(2), true);
         assert_eq!(failures.of(&at(2)), 0);
     }

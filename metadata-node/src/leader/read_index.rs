@@ -30,7 +30,8 @@ const OVERLAP_AFTER: Duration = Duration::from_millis(20);
 
 type Waiting = oneshot::Sender<Result<(), RpcError>>;
 
-/// A follower's vote, as it was after the call that it forwards had begun.
+/// The vote of a follower that forwards a call. The vote is read after the call began, so it counts
+/// as that follower's confirmation of the leader.
 #[derive(Clone, Copy)]
 pub(crate) struct Witness {
     pub(crate) member: u64,
@@ -43,7 +44,7 @@ tokio::task_local! {
 }
 
 impl Witness {
-    /// Runs the handler of a forwarded call.
+    /// Runs the handler of a forwarded call, with this witness available to `ReadIndex::wait`.
     pub(crate) fn confirms<F: Future>(self, handling: F) -> impl Future<Output = F::Output> {
         WITNESS.scope(self, handling)
     }
@@ -72,6 +73,7 @@ impl ReadIndex {
         {
             return Ok(());
         }
+
         let (sender, receiver) = oneshot::channel();
         let full = |_| RpcError::new(ErrorCode::Busy, "the metadata leader's read queue is full");
         self.queue.try_send(sender).map_err(full)?;
@@ -108,7 +110,8 @@ impl Leadership {
         configurations.all(|voters| 2 * voters.iter().filter(confirms).count() > voters.len())
     }
 
-    /// Waits for the committed entries. Only an entry of its own shows a leader what its predecessors have committed.
+    /// Waits until the committed entries and an entry of this leader's term are applied. A new
+    /// leader knows what its predecessors committed only once it has committed an entry itself.
     async fn until_applied(&self, raft: &Raft) -> Result<(), RpcError> {
         let is_enough = |applied: LogId<u64>| {
             Some(applied) >= self.committed && applied.leader_id >= self.vote.leader_id
@@ -121,7 +124,8 @@ impl Leadership {
     }
 }
 
-/// Returns false if the witness is not enough.
+/// Confirms leadership with a witness instead of heartbeats. Returns `false` if the witness's vote
+/// differs from the leader's, or if the two are not a majority.
 async fn confirm_by(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
     let leadership = Leadership::of(raft).await?;
     let leader = leadership.vote.leader_id;
@@ -130,6 +134,7 @@ async fn confirm_by(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
     {
         return Ok(false);
     }
+
     leadership.until_applied(raft).await.map(|()| true)
 }
 
@@ -140,6 +145,7 @@ async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcE
         ref membership,
         ..
     } = leadership;
+
     let mut heartbeats = FuturesUnordered::new();
     for id in membership
         .voter_ids()
@@ -163,6 +169,7 @@ async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcE
             (id, remote.append(heartbeat, HEARTBEAT_TIMEOUT).await)
         }));
     }
+
     let mut followers = BTreeSet::new();
     while !leadership.has_majority(&followers) {
         match heartbeats.next().await.ok_or_else(no_quorum)? {
@@ -171,6 +178,7 @@ async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcE
             _ => {}
         }
     }
+
     leadership.until_applied(&raft).await
 }
 
@@ -185,6 +193,7 @@ async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<Waiting>
                 let _ = reader.send(outcome.clone());
             }
         });
+
         let _ = tokio::time::timeout(OVERLAP_AFTER, round).await;
     }
 }

@@ -17,16 +17,18 @@ use wmall_state::{DueMove, State};
 use super::headroom::Headroom;
 use super::liveness::Liveness;
 
-/// A larger file counts as this many bytes, which is about what it has in flight.
+/// The most that one file is charged against a window. A larger file has only about this many bytes
+/// in flight.
 const LARGE_BYTES: u32 = 32 << 20;
-/// Bytes of files that all jobs move at the same time, and likewise all rules.
+/// Maximum bytes of files that move concurrently. All jobs share one such window, and all lifecycle
+/// rules another.
 const WINDOW_BYTES: usize = 3 * LARGE_BYTES as usize;
 /// A client is replaced after this long, so that it has the member's current certificate.
 const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
 
 /// Limits the rate of one bucket's moves.
 pub(super) struct Pace {
-    /// The time until which bytes have been admitted.
+    /// The time at which the bytes admitted so far are paid off at the limited rate.
     until: Mutex<Option<Instant>>,
     /// The bucket's share of the window while its rate is limited, so that it leaves room for others.
     share: Semaphore,
@@ -50,6 +52,7 @@ impl Pace {
             + Duration::from_secs_f64(bytes as f64 / per_second as f64);
         *until = Some(next);
         drop(until);
+
         tokio::time::sleep_until(next).await;
     }
 }
@@ -91,6 +94,7 @@ impl Reencoder {
         {
             return Ok(client.clone());
         }
+
         let client = Client::connect(&ClientConfig::new(
             self.identity_dir.clone(),
             self.state.topology().members.clone(),
@@ -112,6 +116,7 @@ impl Reencoder {
                 due.name
             ));
         }
+
         let topology = self.state.topology();
         let rows = topology
             .pools
@@ -151,6 +156,7 @@ impl Reencoder {
             &self.of_jobs
         };
         let _room = window.acquire_many(bytes).await;
+
         self.check(due)?;
         let _space = self
             .headroom
@@ -189,12 +195,14 @@ impl Reencoder {
             ..PutOptions::default()
         };
         let mut writer = client.raw_writer(options, Some(file)).await?;
+
         while let Some(bytes) = download.next().await? {
             if let Some(rate) = due.to.bytes_per_second {
                 pace.admit(bytes.len(), rate).await;
             }
             writer.write(&bytes).await?;
         }
+
         writer
             .finish(purpose, Attributes::default())
             .await

@@ -129,6 +129,7 @@ impl Repairer {
                     ),
                 }
             }
+
             let soon = (begun.elapsed() * BUSY_FACTOR).clamp(BUSY_ROUND, ROUND);
             tokio::time::sleep(if goes_on { soon } else { ROUND }).await;
         }
@@ -144,9 +145,11 @@ impl Repairer {
             let snapshot = this.snapshot(&topology, Instant::now());
             let rules = *this.rules.lock().unwrap_or_else(PoisonError::into_inner);
             let plan = plan_repairs(&snapshot, &rules.policy, &rules.budget);
+
             let counters = this.state.counters().1;
             let report = Space::now(&topology, &counters, &this.liveness, Instant::now()).report();
             this.record_level(&report);
+
             let halted = plan
                 .halted
                 .as_ref()
@@ -165,13 +168,16 @@ impl Repairer {
             });
             (topology, snapshot, plan, conditions)
         };
+
         let planned = wmall_tasks::blocking(planning).await;
         let (topology, snapshot, plan, conditions) = planned.map_err(RpcError::internal)?;
+
         let before = {
             let mut known = self.known();
             known.plan = plan.clone();
             std::mem::replace(&mut known.map, topology.version)
         };
+
         let (down, back) = changes(&topology, &snapshot, |disk| {
             self.is_reported_healthy(&topology, disk)
         });
@@ -181,11 +187,13 @@ impl Repairer {
                 .propose(None, Command::RecordDisks { down, back })
                 .await?;
         }
+
         for disk in self.failed(&topology) {
             proposer
                 .propose(None, Command::MarkUnverified(disk))
                 .await?;
         }
+
         self.end_jobs(&topology, proposer).await?;
         let settled = self.liveness.is_settled(&topology, Instant::now());
         if settled {
@@ -194,11 +202,13 @@ impl Repairer {
         if let Some(conditions) = conditions {
             proposer.propose(None, conditions).await?;
         }
+
         // Move nothing until liveness is known, or after a restore, when the locations of all pieces are
         // uncertain.
         if plan.moves.is_empty() || !settled || self.state.counters().1.deletion_held {
             return Ok(!plan.waiting.is_empty() && before != topology.version);
         }
+
         let moves: Vec<SlotMove> = plan.moves.iter().map(SlotMove::from).collect();
         tracing::info!(
             name: "slots_move",
@@ -226,6 +236,7 @@ impl Repairer {
                 && (!clean_groups(topology, disk.id).is_empty()
                     || is_trusted_source(topology, disk.id))
         };
+
         topology
             .disks
             .values()
@@ -246,6 +257,7 @@ impl Repairer {
             .filter(|j| j.disks.iter().all(is_empty))
             .map(|j| j.number)
             .collect();
+
         if !done.is_empty() {
             proposer
                 .propose(None, Command::Operate(Operate::EndJobs(done)))
@@ -261,6 +273,7 @@ impl Repairer {
         if now < last.saturating_add(self.sample_ms) {
             return Ok(());
         }
+
         let topology = self.state.topology();
         let counters = self.state.counters().1;
         let of_pool = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
@@ -348,6 +361,7 @@ impl Repairer {
             (NodeState::Suspect, _) => DiskState::Suspect,
             (NodeState::Down, _) => DiskState::Down,
         };
+
         // A node in maintenance is expected to be unresponsive. Its disks stay suspect, so only data that one
         // more failure would destroy is repaired.
         let expected = info
@@ -358,6 +372,7 @@ impl Repairer {
             DiskState::Down if expected => DiskState::Suspect,
             state => state,
         };
+
         let [free_bytes, last_bytes] = heartbeat.filter(|b| b.writable).map_or([0; 2], |b| {
             let room = b
                 .capacity_bytes
@@ -365,6 +380,7 @@ impl Repairer {
                 .saturating_sub(b.reserved_bytes);
             DiskFact::headroom(room, b.used_bytes.saturating_add(b.dead_bytes))
         });
+
         let candidate = Candidate {
             disk: disk.id,
             node: disk.node.clone(),
@@ -400,6 +416,7 @@ impl Repairer {
             known.absent_since.remove(&disk);
             return DiskState::Up;
         }
+
         let since = *known.absent_since.entry(disk).or_insert(now);
         if self
             .liveness
@@ -439,6 +456,7 @@ fn changes(
     });
     let back =
         all().filter(|(disk, fact)| fact.state == DiskState::Up && noted(disk) && well(**disk));
+
     (
         down.map(|(disk, _)| *disk).collect(),
         back.map(|(disk, _)| *disk).collect(),

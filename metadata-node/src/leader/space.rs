@@ -54,12 +54,14 @@ impl Space {
                     && disk.is_trusted(),
             })
         };
+
         let need = |(id, pool): (&wmall_proto::PoolId, &wmall_state::PoolCounters)| {
             Some(PoolNeed {
                 scheme: topology.pools.get(id)?.pool.scheme,
                 bytes: pool.bytes,
             })
         };
+
         Self {
             disks: topology.disks.values().filter_map(space).collect(),
             pools: counters
@@ -81,11 +83,13 @@ impl Space {
                 return Err(RpcError::unknown_node(node));
             }
         }
+
         let nodes: u64 = plan.add.iter().map(|new| u64::from(new.count)).sum();
         if nodes > MAX_NEW_NODES {
             let reason = format!("the plan adds {nodes} nodes, but the limit is {MAX_NEW_NODES}");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason));
         }
+
         for (kind, new) in plan.add.iter().enumerate() {
             for number in 0..new.count {
                 self.disks.push(DiskSpace {
@@ -101,6 +105,7 @@ impl Space {
                 });
             }
         }
+
         Ok(self)
     }
 
@@ -157,6 +162,7 @@ mod tests {
                 maintenance_until_ms: None,
             };
             map.nodes.insert(node.clone(), info);
+
             let disk = DiskInfo {
                 id: DiskId(i),
                 node,
@@ -224,9 +230,11 @@ mod tests {
             add: vec![new(count)],
             remove,
         };
+
         let changed = space.clone().changed(&plan(2, vec![node.clone()])).unwrap();
         assert_eq!(changed.disks.len(), space.disks.len() + 1);
         assert!(changed.disks.iter().all(|disk| disk.node != node));
+
         assert!(
             space
                 .clone()
@@ -251,11 +259,13 @@ mod tests {
                 .map(|d| (d.max_bytes, d.counts))
                 .collect::<Vec<_>>()
         };
+
         assert_eq!(
             rooms(&map),
             [(1000, true); 3],
             "before there are pools all count"
         );
+
         let pool = Pool {
             id: PoolId(1),
             name: "p".parse().unwrap(),

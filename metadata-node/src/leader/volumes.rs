@@ -34,6 +34,7 @@ fn refusal(voters: &[(String, Option<MemberVolumes>)]) -> Option<String> {
     if well * 2 > voters.len() {
         return None;
     }
+
     let low = voters.iter().filter_map(|(name, said)| {
         let room = said.filter(is_low)?.data?;
         let free = mebibytes(room.free_bytes);
@@ -99,6 +100,7 @@ impl Volumes {
         let Some(raft) = self.raft.get() else {
             return Vec::new();
         };
+
         let names: Vec<String> = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow();
@@ -108,12 +110,14 @@ impl Volumes {
                 .filter_map(|id| Some(membership.get_node(&id)?.name.clone()))
                 .collect()
         };
+
         let now = Instant::now();
         let own = self.own();
         let mut heard = self.heard();
         heard.retain(|name, (_, at)| {
             names.contains(name) && now.saturating_duration_since(*at) < REPORT_TTL
         });
+
         let said = |name: &String| match name == self.name.as_str() {
             true => Some(own),
             false => heard.get(name).map(|(volumes, _)| *volumes),

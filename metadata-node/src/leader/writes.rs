@@ -9,8 +9,8 @@ use wmall_proto::status::RefusingPool;
 use wmall_proto::topology::{PoolTable, Topology};
 use wmall_proto::{DiskId, PgRow};
 
-/// Returns the pools with placement groups in which a put cannot collect enough receipts for a quorum commit
-/// (`proto/src/durability.rs`), given that only the disks in `takes` accept writes.
+/// Returns the pools with placement groups in which a put cannot collect enough receipts for a
+/// quorum commit (`proto/src/durability.rs`), if only the given disks accept writes.
 pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Vec<RefusingPool> {
     let takes_writes = |disk: &DiskId| takes.contains(disk);
     let of_pool = |table: &PoolTable| {
@@ -23,6 +23,7 @@ pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Ve
             let taking = row.slots.iter().copied().filter(takes_writes);
             !Promised::count(topology, row, rule, taking).is_enough()
         };
+
         let refusing = table.rows.iter().filter(refuses).count() as u64;
         let pool = table.pool.name.clone();
         let groups = table.rows.len() as u64;
@@ -63,6 +64,7 @@ mod tests {
                 maintenance_until_ms: None,
             };
             topology.nodes.insert(name.clone(), node);
+
             let disk = DiskInfo {
                 id: DiskId(i),
                 node: name,
@@ -81,6 +83,7 @@ mod tests {
             };
             topology.disks.insert(DiskId(i), disk);
         }
+
         let rows = rows
             .iter()
             .map(|row| PgRow::new(row.iter().map(|d| DiskId(*d)).collect()))
@@ -121,8 +124,10 @@ mod tests {
         );
         assert_eq!(refusing(&copies, &[1, 3]), 3);
         assert_eq!(refusing(&copies, &[1, 2, 3, 4, 5, 6]), 4);
+
         let single = topology("1x", &[&[1], &[1], &[2], &[3]]);
         assert_eq!(refusing(&single, &[1]), 2);
+
         let all: &[u32] = &[1, 2, 3, 4, 5, 6];
         let shards = topology("rs:4+2", &[all; 4]);
         assert_eq!(

@@ -35,6 +35,7 @@ fn node(number: u32) -> NodeStatus {
         fenced_before_ms: 0,
         scrub_late_ms: 0,
     };
+
     NodeStatus {
         name: format!("data-{number}").parse().unwrap(),
         zone: format!("zone-{number}").parse().unwrap(),
@@ -89,7 +90,7 @@ fn commands(survey: &Survey) -> Vec<String> {
         .collect()
 }
 
-/// A cycle would hide all its findings.
+/// Findings in a cycle would have no root cause, so none of them would be shown.
 #[test]
 fn causes_have_no_cycle() {
     fn climb(path: &[&str]) {
@@ -101,6 +102,7 @@ fn causes_have_no_cycle() {
             climb(&[&[*cause], path].concat());
         }
     }
+
     CAUSES
         .iter()
         .flat_map(|(codes, _)| *codes)

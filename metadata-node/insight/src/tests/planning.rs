@@ -189,6 +189,7 @@ fn typed_variations_mean_the_same() {
     for bad in ["2x16T", "x16T@a", "2@a", "2x16Q@a", "2x1T@"] {
         assert!(scenario(&[("add", bad)]).is_err(), "{bad}");
     }
+
     for ambiguous in [
         ("until", "01/06/30"),
         ("until", "2030"),

@@ -35,11 +35,13 @@ fn equal_disks_are_used_whole_and_the_alarm_is_at_seven_tenths() {
         (5, 100, 0),
     ]);
     let at = |bytes| capacity(&five, &[pool("3x", bytes)]);
+
     let report = at(116);
     assert_eq!(
         (report.total_bytes, report.needed_bytes, report.level),
         (498, 348, CapacityLevel::Safe)
     );
+
     // 498 rather than 500, because all three slots hold the same number of bytes.
     assert_eq!(at(117).level, CapacityLevel::Warning);
     assert_eq!(at(142).level, CapacityLevel::Danger);
@@ -52,6 +54,7 @@ fn what_the_zone_rule_forbids_is_no_room() {
     // With two copies in two zones, the large zone can hold no more than the small one.
     let uneven = disks(&[(1, 1000, 0), (1, 1000, 0), (2, 100, 0)]);
     assert_eq!(capacity(&uneven, &[pool("2x", 10)]).total_bytes, 200);
+
     // Three copies on two nodes do not fit at all.
     let two = disks(&[(1, 1000, 0), (2, 1000, 0)]);
     let report = capacity(&two, &[pool("3x", 10)]);
@@ -64,6 +67,7 @@ fn what_the_zone_rule_forbids_is_no_room() {
         CapacityLevel::Danger,
         "no reason to stop writes"
     );
+
     // Erasure coding uses all the capacity of six nodes in three zones, with two shards per zone.
     let six = disks(&[
         (1, 60, 0),
@@ -90,10 +94,13 @@ fn what_is_held_counts_and_so_do_dead_bytes_and_losses() {
         (report.fullest_ppm, report.fullest_disk),
         (900_000, Some("data-3/disk-1".into()))
     );
+
     let node = report.without_largest_node.unwrap();
     assert_eq!((node.name.as_str(), node.ratio_ppm), ("data-4", 400_000));
+
     four[1].dead_bytes = 30;
     assert_eq!(capacity(&four, &[pool("2x", 60)]).overall_ppm, 300_000);
+
     four[3].counts = false;
     assert_eq!(capacity(&four, &[pool("2x", 60)]).total_bytes, 300);
 }
@@ -114,6 +121,7 @@ fn one_tiny_disk_that_is_full_stops_nobody() {
         (CapacityLevel::Safe, 1_000_000)
     );
     assert!(report.ratio_ppm < 150_000, "{report:?}");
+
     // Three copies on three nodes need every node, so a full node is treated like a missing one.
     let mut three = disks(&[(1, 100, 50), (2, 100, 50), (3, 1, 1)]);
     for said in [1, 40, 100] {
@@ -124,6 +132,7 @@ fn one_tiny_disk_that_is_full_stops_nobody() {
             "{said}"
         );
     }
+
     three[0].used_bytes = 92;
     three[1].used_bytes = 92;
     assert_eq!(
@@ -148,6 +157,7 @@ proptest! {
         let need = [PoolNeed { scheme: Scheme::Replicated { copies: width }, bytes: stored }];
         let report = capacity(&before, &need);
         prop_assume!(report.total_bytes > 0);
+
         let counting: Vec<&DiskSpace> = before.iter().collect();
         let room = UsableSpace::of(&counting, &need);
         for liar in 0..before.len() {
@@ -171,10 +181,12 @@ proptest! {
         let before = disks(&spec);
         let bytes = fill * 10 * nodes as u64 / u64::from(width);
         let need = [PoolNeed { scheme: Scheme::Replicated { copies: width }, bytes }];
+
         let mut denies = before.clone();
         (denies[0].max_bytes, denies[0].used_bytes) = (claimed, 0);
         let mut gone = before.clone();
         gone[0].counts = false;
+
         let denied = capacity(&denies, &need);
         let gone = capacity(&gone, &need);
         prop_assert!(denied.level <= gone.level.max(CapacityLevel::Danger), "{denied:?} {gone:?}");
@@ -191,6 +203,7 @@ proptest! {
         let all = disks(&spec);
         let zones: std::collections::BTreeSet<u32> = spec.iter().map(|s| s.0).collect();
         let per_zone = usize::from(width).div_ceil(zones.len());
+
         let place = |by_zone: bool| {
             let mut rooms: Vec<(u32, u64)> = spec.iter().map(|s| (s.0, s.1)).collect();
             let mut placed = 0;
@@ -201,6 +214,7 @@ proptest! {
                     let first = if by_zone { zone(rooms[i].0) } else { 0 };
                     std::cmp::Reverse((first, rooms[i].1))
                 });
+
                 let mut taken: Vec<usize> = Vec::new();
                 for i in order {
                     let in_zone = taken.iter().filter(|&&t| rooms[t].0 == rooms[i].0).count();
@@ -211,10 +225,12 @@ proptest! {
                 if taken.len() < usize::from(width) {
                     return placed;
                 }
+
                 taken.iter().for_each(|&i| rooms[i].1 -= 1);
                 placed += u64::from(width);
             }
         };
+
         let placed = place(false).max(place(true));
         let total = capacity(&all, &[PoolNeed { scheme: Scheme::Replicated { copies: width }, bytes: 1 }]).total_bytes;
         prop_assert!(total >= placed, "{} placed where {} should fit", placed, total);

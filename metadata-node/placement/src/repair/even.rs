@@ -21,14 +21,15 @@ impl Planner<'_> {
         if !self.loads.is_uneven(self.snapshot.disks.values()) {
             return;
         }
+
         let later = self.even_out(moves, Loads::is_direct);
         if moves.is_empty() && !later {
             self.even_out(moves, Loads::evens_out);
         }
     }
 
-    /// Plans at most one move per placement group, between disks that `right` accepts. Returns whether any
-    /// eligible move exists, including those that must wait.
+    /// Plans at most one move per placement group, between pairs of disks that the predicate
+    /// accepts. Returns whether any eligible move exists, including moves that must wait.
     fn even_out(
         &mut self,
         moves: &mut Vec<PlannedMove>,
@@ -36,13 +37,15 @@ impl Planner<'_> {
     ) -> bool {
         let snapshot = self.snapshot;
         let mut later = false;
-        // The disks that `right` accepts, by pool and source. They change only with a move.
+        // Caches the accepted destinations by pool and source disk. Planning a move changes the
+        // loads, and clears the cache.
         let mut accepted = BTreeMap::new();
         for group in &snapshot.groups {
             let moves_now = group.moves();
             if !moves_now && group.live() < group.slots.len() {
                 continue;
             }
+
             let row: Vec<&DiskFact> = group
                 .slots
                 .iter()
@@ -51,6 +54,7 @@ impl Planner<'_> {
             if row.len() < group.slots.len() {
                 continue;
             }
+
             let rule = ZoneRule::new(row.len(), snapshot.zones);
             let candidates: Vec<&Candidate> = row.iter().map(|f| &f.candidate).collect();
             let better = (0..row.len()).find_map(|slot| {
@@ -59,6 +63,7 @@ impl Planner<'_> {
                 if from.draining {
                     return None;
                 }
+
                 let pool = group.key.0;
                 let destinations =
                     accepted
@@ -69,18 +74,21 @@ impl Planner<'_> {
                                 all.filter(|to| to.takes() && right(&self.loads, pool, from, to)),
                             )
                         });
+
                 let others = without(&candidates, slot);
                 let fits = |to: &&DiskFact| {
                     self.loads.free(to.candidate.disk, Reason::Balance) >= group.slot_bytes
                         && rule.allows(&others, &to.candidate)
                 };
                 let fitting: Vec<&DiskFact> = destinations.iter().copied().filter(fits).collect();
+
                 // A placement group that is already moving may allow a move later. Its move in flight is
                 // already counted in the destination's load.
                 later |= !fitting.is_empty();
                 if moves_now || !self.has_outbound_budget(from.candidate.disk, group.slot_bytes) {
                     return None;
                 }
+
                 let within = |to: &&&DiskFact| {
                     self.has_inbound_budget(to, group.slot_bytes, BudgetShare::Half)
                 };
@@ -88,6 +96,7 @@ impl Planner<'_> {
                 let best = best.min_by(|a, b| self.loads.compare(group.key, a, b))?;
                 Some((slot, best.candidate.disk))
             });
+
             if let Some((slot, to)) = better {
                 moves.push(self.charge(group, slot, to, Reason::Balance));
                 accepted.clear();

@@ -59,6 +59,7 @@ pub(crate) fn cluster(zones: &[u32], rows: &[&[u32]]) -> Snapshot {
         slot_bytes: 100,
         slots: row.iter().map(|&d| at(d)).collect(),
     };
+
     Snapshot {
         disks: disks.map(|d| (d.candidate.disk, d)).collect(),
         groups: rows.iter().enumerate().map(group).collect(),
@@ -72,6 +73,7 @@ fn set_disk_state(snapshot: &mut Snapshot, disk: u32, state: DiskState, at_ms: u
     let fact = snapshot.disks.get_mut(&DiskId(disk)).unwrap();
     fact.state = state;
     fact.down_since_ms = (state == DiskState::Down).then_some(at_ms);
+
     for slot in snapshot.groups.iter_mut().flat_map(|g| &mut g.slots) {
         if slot.disk == DiskId(disk) {
             slot.piece = PieceState::Suspect;
@@ -92,6 +94,7 @@ fn apply(snapshot: &mut Snapshot, plan: &RepairPlan) {
             (group.row_version, slot.disk),
             (planned.row_version, planned.from)
         );
+
         // Keep the piece state, so that an unresponsive source does not count as live.
         let sources = vec![planned.from];
         let piece = slot.piece;
@@ -119,6 +122,7 @@ fn plan(snapshot: &Snapshot) -> RepairPlan {
     plan_repairs(snapshot, &POLICY, &BUDGET)
 }
 
+/// Returns each move as (placement group, slot, source disk, destination disk, reason).
 fn moved(plan: &RepairPlan) -> Vec<(u32, u8, u32, u32, Reason)> {
     plan.moves
         .iter()
@@ -135,18 +139,21 @@ fn a_disk_that_is_down_is_replaced_under_the_zone_rule_and_a_suspect_one_waits()
         RepairPlan::default(),
         "margin 1, so there is a grace"
     );
+
     set_disk_state(&mut c, 1, DiskState::Down, 5);
     let planned = plan(&c);
     assert_eq!(
         moved(&planned),
         [(0, 0, 1, 5, Reason::Lost), (1, 0, 1, 5, Reason::Lost)]
     );
+
     apply(&mut c, &planned);
     assert_eq!(
         plan(&c),
         RepairPlan::default(),
         "what is on its way is not planned again"
     );
+
     arrive(&mut c);
     assert_eq!(plan(&c), RepairPlan::default());
 }
@@ -161,10 +168,12 @@ fn there_is_no_grace_at_margin_zero_and_the_next_loss_goes_first() {
         from_disk: 1,
         ..Budget::ALL
     };
+
     let planned = plan_repairs(&c, &POLICY, &tight);
     assert_eq!(planned.moves[0].group.1.0, 0, "one piece left");
     assert_eq!(planned.moves[1].group.1.0, 1, "likewise");
     assert!(planned.waiting[&Reason::Lost] > 0, "{planned:?}");
+
     let all = plan(&c);
     assert!(moved(&all).contains(&(2, 0, 1, 3, Reason::Lost)), "{all:?}");
 }
@@ -178,15 +187,18 @@ fn budget_is_reserved_for_groups_at_margin_zero() {
         from_disk: 4,
         ..Budget::ALL
     };
+
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     let first = plan_repairs(&c, &POLICY, &budget);
     assert_eq!((first.moves.len(), first.waiting[&Reason::Lost]), (3, 3));
+
     apply(&mut c, &first);
     assert_eq!(
         plan_repairs(&c, &POLICY, &budget).moves,
         [],
         "they wait for one another"
     );
+
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     assert_eq!(
@@ -214,6 +226,7 @@ fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
         counts.sort_unstable();
         counts
     };
+
     assert_eq!(to(&c, u64::MAX, u64::MAX), [12, 12]);
     assert_eq!(
         to(&c, 1600, u64::MAX),
@@ -226,6 +239,7 @@ fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
         [4, 4],
         "a long slot counts for an eighth"
     );
+
     let budget = Budget {
         link_bytes: 1600,
         ..Budget::ALL
@@ -233,6 +247,7 @@ fn bytes_on_the_way_are_bounded_for_each_disk_and_for_each_link() {
     let some = plan_repairs(&c, &POLICY, &budget);
     apply(&mut c, &some);
     assert_eq!(to(&c, u64::MAX, 1600), [0, 0], "what is on its way counts");
+
     // Slots that were moving to the dead disk go to the other one, regardless of the link budget.
     set_disk_state(&mut c, 6, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
@@ -250,13 +265,16 @@ fn what_is_lost_is_bounded_by_slots_and_not_by_bytes() {
         link_bytes: 400,
         ..Budget::ALL
     };
+
     let drained = plan_repairs(&c, &POLICY, &budget);
     assert!(!drained.moves.is_empty());
+
     apply(&mut c, &drained);
     assert!(
         plan_repairs(&c, &POLICY, &budget).moves.is_empty(),
         "the drain has its part"
     );
+
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     let lost = planned
@@ -277,6 +295,7 @@ fn what_is_suspect_together_is_not_replaced_in_haste() {
     set_disk_state(&mut c, 1, DiskState::Suspect, 0);
     set_disk_state(&mut c, 2, DiskState::Suspect, 0);
     assert_eq!(plan(&c), RepairPlan::default(), "two of five");
+
     let now = c.now_ms;
     set_disk_state(&mut c, 1, DiskState::Down, now);
     assert_eq!(
@@ -284,11 +303,13 @@ fn what_is_suspect_together_is_not_replaced_in_haste() {
         RepairPlan::default(),
         "one of the two was found down a moment before the other"
     );
+
     set_disk_state(&mut c, 1, DiskState::Down, now - POLICY.together_ms);
     assert!(
         !plan(&c).moves.is_empty(),
         "two losses, one after the other"
     );
+
     let mut c = cluster(
         &[1, 2, 3, 4, 5, 6, 7, 8, 9],
         &[&[1, 2, 3], &[4, 5, 6], &[7, 8, 9]],
@@ -313,6 +334,7 @@ fn a_slot_whose_new_disk_died_on_the_way_is_made_anew_from_where_it_came() {
     group.slots[0].arriving = true;
     set_disk_state(&mut c, 4, DiskState::Down, 0);
     set_disk_state(&mut c, 3, DiskState::Down, 5000);
+
     let planned = plan(&c);
     assert!(
         matches!(moved(&planned)[..], [(0, 0, 4, _, Reason::Lost)]),
@@ -323,6 +345,7 @@ fn a_slot_whose_new_disk_died_on_the_way_is_made_anew_from_where_it_came() {
         BTreeMap::from([(Reason::Lost, 1)]),
         "one slot of a row at a time"
     );
+
     set_disk_state(&mut c, 1, DiskState::Down, 10_000);
     assert_eq!(plan(&c), RepairPlan::default(), "now it can't be read");
 }
@@ -333,11 +356,13 @@ fn unreadable_group_is_not_moved_unless_empty() {
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     set_disk_state(&mut c, 2, DiskState::Down, 5000);
     assert_eq!(plan(&c), RepairPlan::default());
+
     // An empty placement group is moved anyway, because it cannot accept new chunks until its slots have
     // moved.
     c.groups[0].slot_bytes = 0;
     let first = plan(&c);
     assert_eq!(first.moves.len(), 1, "one of a row at a time");
+
     apply(&mut c, &first);
     assert_eq!(plan(&c).moves.len(), 1);
 }
@@ -351,6 +376,7 @@ fn a_drain_moves_within_the_budget_and_never_before_a_loss() {
         from_disk: 2,
         ..Budget::ALL
     };
+
     let planned = plan_repairs(&c, &POLICY, &budget);
     assert_eq!(planned.moves.len(), 2);
     assert_eq!(planned.waiting[&Reason::Drain], 1);
@@ -360,6 +386,7 @@ fn a_drain_moves_within_the_budget_and_never_before_a_loss() {
             .iter()
             .all(|m| m.to.0 > 2 && m.reason == Reason::Drain)
     );
+
     set_disk_state(&mut c, 3, DiskState::Down, 0);
     let planned = plan_repairs(&c, &POLICY, &budget);
     assert_eq!(planned.moves[0].reason, Reason::Lost, "{planned:?}");
@@ -374,9 +401,11 @@ fn the_rule_yields_to_a_loss_and_to_nothing_else_and_is_restored_later() {
         1,
         "only zone 3 has room, and has its share"
     );
+
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     let planned = plan(&c);
     assert_eq!(moved(&planned), [(0, 0, 1, 4, Reason::Lost)]);
+
     apply(&mut c, &planned);
     arrive(&mut c);
     let back = disk(1, 1);
@@ -389,12 +418,15 @@ fn a_full_disk_takes_nothing() {
     let mut c = cluster(&[1, 2, 3, 4, 5], &[&[1, 2, 3]]);
     c.disks.get_mut(&DiskId(4)).unwrap().free_bytes = 99;
     c.disks.get_mut(&DiskId(5)).unwrap().free_bytes = 0;
+
     // Space that is reserved for lost slots is not available to a drain.
     c.disks.get_mut(&DiskId(1)).unwrap().draining = true;
     assert_eq!(plan(&c).stuck[&Reason::Drain], 1);
+
     set_disk_state(&mut c, 1, DiskState::Down, 0);
     c.disks.get_mut(&DiskId(4)).unwrap().last_bytes = 99;
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 5, Reason::Lost)]);
+
     c.disks.get_mut(&DiskId(5)).unwrap().last_bytes = 0;
     assert_eq!(plan(&c).stuck[&Reason::Lost], 1);
 }
@@ -409,6 +441,7 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
     for d in [1, 3, 5] {
         set_disk_state(&mut c, d, DiskState::Down, u64::from(d) * 100);
     }
+
     let planned = plan(&c);
     assert_eq!(
         (
@@ -417,18 +450,22 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
         ),
         (3, 0)
     );
+
     let go_on = Policy {
         override_halt: true,
         ..POLICY
     };
     assert!(!plan_repairs(&c, &go_on, &BUDGET).moves.is_empty());
+
     set_disk_state(&mut c, 5, DiskState::Down, 10_000);
     assert!(plan(&c).halted.is_none(), "two, and one later");
+
     let mut zones = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     for d in [1, 2] {
         set_disk_state(&mut zones, d, DiskState::Down, 0);
     }
     assert!(plan(&zones).halted.is_none(), "one zone");
+
     // In the round in which the grace period ends, `down_since_ms` is not recorded yet. More disks may follow
     // shortly.
     let mut fresh = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
@@ -437,6 +474,7 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
         fresh.disks.get_mut(&DiskId(d)).unwrap().down_since_ms = None;
     }
     assert!(plan(&fresh).halted.is_some());
+
     let mut one = cluster(&[1, 1, 2, 2, 3, 3, 4, 4], &rows);
     set_disk_state(&mut one, 1, DiskState::Down, 999_500);
     assert_eq!(
@@ -444,6 +482,7 @@ fn too_much_at_once_halts_and_one_after_another_does_not() {
         RepairPlan::default(),
         "others may follow within a second"
     );
+
     one.now_ms += 1000;
     assert!(!plan(&one).moves.is_empty());
 }
@@ -456,6 +495,7 @@ fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
     let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
     let mut c = cluster(&[1, 2, 3, 4, 5], &rows);
     assert_eq!(plan(&c), RepairPlan::default(), "even");
+
     c.disks.insert(DiskId(6), disk(6, 6));
     c.zones = 6;
     let mut count = 0;
@@ -472,6 +512,7 @@ fn a_new_disk_gets_its_share_and_no_more_moves_than_that_takes() {
         apply(&mut c, &planned);
         arrive(&mut c);
     }
+
     // The new disk's fair share is 30 of the 180 slots.
     assert!((28..=30).contains(&count), "{count}");
 }
@@ -484,11 +525,13 @@ fn slot_with_max_sources_can_only_move_back() {
     slot.arriving = true;
     slot.sources = (5..9).map(DiskId).collect();
     set_disk_state(&mut c, 1, DiskState::Down, 0);
+
     assert!(
         matches!(moved(&plan(&c))[..], [(0, 0, 1, 5..9, Reason::Lost)]),
         "{:?}",
         plan(&c)
     );
+
     for disk in 5..9 {
         c.disks.get_mut(&DiskId(disk)).unwrap().last_bytes = 0;
     }
@@ -497,6 +540,7 @@ fn slot_with_max_sources_can_only_move_back() {
         (moved(&planned), planned.stuck),
         (vec![], BTreeMap::from([(Reason::Lost, 1)]))
     );
+
     c.groups[0].slots[0].sources.pop();
     assert_eq!(moved(&plan(&c)), [(0, 0, 1, 4, Reason::Lost)]);
 }
@@ -512,13 +556,16 @@ fn nothing_is_evened_out_for_a_disk_that_was_just_lost() {
         c.disks.get_mut(&DiskId(disk)).unwrap().candidate.weight = 300;
     }
     rest(&mut c);
+
     let now = c.now_ms;
     set_disk_state(&mut c, 4, DiskState::Down, now - 1);
     assert_eq!(plan(&c), RepairPlan::default());
+
     // The exception is a timestamp from a leader whose clock was ahead.
     let ahead = Some(now + 3_600_000);
     c.disks.get_mut(&DiskId(4)).unwrap().down_since_ms = ahead;
     assert!(!plan(&c).moves.is_empty());
+
     c.disks.get_mut(&DiskId(4)).unwrap().down_since_ms = Some(now - 1);
     c.now_ms += POLICY.together_ms;
     let planned = plan(&c);
@@ -532,11 +579,13 @@ fn a_weight_of_zero_gives_everything_away() {
         &[&[1, 2], &[2, 1], &[1, 3], &[4, 1], &[3, 4]],
     );
     c.disks.get_mut(&DiskId(1)).unwrap().candidate.weight = 0;
+
     for _ in 0..10 {
         let planned = plan(&c);
         apply(&mut c, &planned);
         arrive(&mut c);
     }
+
     assert!(
         c.groups
             .iter()
@@ -554,6 +603,7 @@ fn rest(snapshot: &mut Snapshot) -> usize {
         if planned.moves.is_empty() {
             return count;
         }
+
         count += planned.moves.len();
         apply(snapshot, &planned);
         arrive(snapshot);
@@ -568,9 +618,11 @@ fn a_paused_drain_begins_nothing_and_takes_nothing() {
     first.draining = true;
     first.drain_paused = true;
     assert_eq!(moved(&plan(&c)), []);
+
     // A disk with a paused drain does not receive lost slots either.
     set_disk_state(&mut c, 2, DiskState::Down, 0);
     assert_eq!(moved(&plan(&c)), [(0, 1, 2, 4, Reason::Lost)]);
+
     c.disks.get_mut(&DiskId(1)).unwrap().drain_paused = false;
     set_disk_state(&mut c, 2, DiskState::Up, 0);
     arrive(&mut c);
@@ -587,6 +639,7 @@ fn stalled_move_does_not_block_rebalancing() {
     first.draining = true;
     first.successor = Some(DiskId(4));
     c.groups[0].slots[1].sources = vec![DiskId(4)];
+
     let planned = plan(&c);
     assert_eq!(
         planned.waiting,
@@ -597,6 +650,7 @@ fn stalled_move_does_not_block_rebalancing() {
         !planned.moves.is_empty() && planned.moves.iter().all(|m| m.reason == Reason::Balance),
         "{planned:?}"
     );
+
     c.groups[0].slots[1].arriving = true;
     assert_eq!(plan(&c).moves, [], "that ends what is waited for");
 }
@@ -611,6 +665,7 @@ fn a_paused_drain_is_no_matter_of_balance() {
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     first.draining = true;
     first.drain_paused = true;
+
     for _ in 0..50 {
         let planned = plan(&c);
         assert!(
@@ -636,6 +691,7 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
     let first = c.disks.get_mut(&DiskId(1)).unwrap();
     first.draining = true;
     first.successor = Some(DiskId(5));
+
     let planned = moved(&plan(&c));
     assert!(
         planned.contains(&(0, 0, 1, 5, Reason::Drain)),
@@ -645,6 +701,7 @@ fn a_replaced_disk_goes_to_its_successor_where_the_rule_allows_it() {
         planned.contains(&(1, 0, 1, 4, Reason::Drain)),
         "zone 2 has its piece of the second row: {planned:?}"
     );
+
     // If the successor has no budget left, the move waits for it.
     let full = Budget {
         to_disk: 0,
@@ -664,6 +721,7 @@ fn wider_group_goes_first_at_equal_margin() {
     );
     c.groups[1].needed = 4;
     set_disk_state(&mut c, 1, DiskState::Down, 0);
+
     let planned = moved(&plan(&c));
     assert_eq!(
         planned.iter().map(|m| m.0).collect::<Vec<_>>(),

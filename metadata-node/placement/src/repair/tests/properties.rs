@@ -19,6 +19,7 @@ fn least_by_shares(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f6
         .map(|f| f.candidate.weight)
         .sum();
     let total: usize = before.values().sum();
+
     let mut above = 0.0;
     let mut below = 0.0;
     for (disk, fact) in &snapshot.disks {
@@ -34,6 +35,7 @@ fn least_by_shares(snapshot: &Snapshot, before: &BTreeMap<DiskId, usize>) -> (f6
         } else {
             0.0
         };
+
         above += (had - share - off).max(0.0);
         below += (share - off - had).max(0.0);
     }
@@ -83,6 +85,7 @@ proptest! {
         }
         rest(&mut c);
         let before = slots_by_disk(&c);
+
         let changed = DiskId(which + 1);
         match change {
             0 => {
@@ -93,6 +96,7 @@ proptest! {
             2 => c.disks.get_mut(&changed).unwrap().candidate.weight /= 2,
             _ => set_disk_state(&mut c, changed.0, DiskState::Down, 0),
         }
+
         let moved = rest(&mut c);
         let after = slots_by_disk(&c);
         let gave = |(disk, had): (&DiskId, &usize)| had.saturating_sub(after.get(disk).copied().unwrap_or(0));
@@ -100,6 +104,7 @@ proptest! {
         prop_assert!(least >= 10, "change {}: {} had to move", change, least);
         let most = least + least / 20;
         prop_assert!(moved <= most, "change {}: {} moves where {} were needed", change, moved, least);
+
         // Also compare with a lower bound that is independent of the plan: the slots by which disks are
         // outside the tolerance around their fair shares.
         let (least, slack) = least_by_shares(&c, &before);
@@ -135,6 +140,7 @@ proptest! {
         }
         let rows: Vec<&[u32]> = rows.iter().map(Vec::as_slice).collect();
         let mut c = cluster(&zones, &rows);
+
         for (d, at) in dead {
             if d <= n {
                 set_disk_state(&mut c, d, DiskState::Down, at);
@@ -143,11 +149,13 @@ proptest! {
         if let Some(d) = drain.filter(|d| *d <= n) {
             c.disks.get_mut(&DiskId(d)).unwrap().draining = true;
         }
+
         let mut rounds = 0;
         loop {
             let planned = plan(&c);
             prop_assert_eq!(&planned, &plan(&c), "the same facts, the same plan");
             apply(&mut c, &planned);
+
             let mut to = BTreeMap::new();
             for group in &c.groups {
                 let nodes: BTreeSet<DiskId> = group.slots.iter().map(|s| s.disk).collect();
@@ -157,6 +165,7 @@ proptest! {
                 }
             }
             prop_assert!(to.values().all(|&n| n <= BUDGET.to_disk), "{:?}", to);
+
             // Lost slots are rebuilt from many disks. All other moves read from the disk that gives up the
             // slot.
             let mut from = BTreeMap::new();
@@ -164,6 +173,7 @@ proptest! {
                 *from.entry(planned.from).or_insert(0) += 1;
             }
             prop_assert!(from.values().all(|&n| n <= BUDGET.from_disk), "{:?}", from);
+
             if planned.moves.is_empty() {
                 break;
             }
@@ -171,6 +181,7 @@ proptest! {
             rounds += 1;
             prop_assert!(rounds < 200, "plans go in circles");
         }
+
         // Any slot left on a down or draining disk must have had no destination or no source.
         let last = plan(&c);
         // Every replica set satisfies the zone rule, if that is feasible at all.
@@ -183,6 +194,7 @@ proptest! {
             let row: Vec<&Candidate> = group.slots.iter().map(|s| &c.disks[&s.disk].candidate).collect();
             prop_assert!(rule.keeps(&row), "{:?}", group);
         }
+
         for group in &c.groups {
             for slot in &group.slots {
                 let fact = &c.disks[&slot.disk];
