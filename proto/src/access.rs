@@ -67,8 +67,8 @@ impl Role {
         Self::Gateway,
     ];
 
-    /// Returns the role under which the cluster map and the audit log record this one. Clients of format 2 read both,
-    /// and cannot decode later roles.
+    /// Returns the role to record in the cluster map and the audit log in place of `self`. Clients
+    /// of format 2 read both, and cannot decode roles that were added later.
     pub fn recorded_as(self) -> Self {
         if self == Self::Gateway {
             Self::Viewer
@@ -190,7 +190,8 @@ impl Role {
     }
 }
 
-/// Returns whether the leader needs a call to move objects between pools.
+/// Returns whether `call` is among the calls that the metadata leader makes to move objects between
+/// pools.
 fn moves_objects(call: CallKind) -> bool {
     use CallKind as C;
     matches!(
@@ -206,7 +207,8 @@ fn moves_objects(call: CallKind) -> bool {
     )
 }
 
-/// Returns the call that `call` extends, and whose permission it shares.
+/// Returns the call whose permission applies to `call`. A call that extends another call shares its
+/// permission.
 fn governing(call: CallKind) -> CallKind {
     match call {
         CallKind::Gateways | CallKind::Network => CallKind::Status,
@@ -295,6 +297,7 @@ mod tests {
                 .iter()
                 .find(|(k, _)| *k == kind)
                 .expect("a row for every call");
+
             let letter = |role: &Role| match role {
                 Role::Viewer => 'w',
                 role => role.as_str().as_bytes()[0] as char,

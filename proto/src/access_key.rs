@@ -17,7 +17,8 @@ use crate::{ErrorCode, RpcError};
 pub struct KeyId(pub [u8; 9]);
 
 impl KeyId {
-    /// Returns the id under which the cluster stores the key that S3 clients call `name`, which may be an imported one.
+    /// Returns the stored id of the key that S3 clients know as `name`. A name that is not itself a
+    /// `KeyId`, such as the name of an imported key, is hashed.
     pub fn of_name(name: &str) -> Self {
         name.parse().unwrap_or_else(|_| {
             let hash = crate::ChunkId::of(name.as_bytes());
@@ -26,12 +27,13 @@ impl KeyId {
     }
 }
 
-/// An access key of another S3 service, as its clients are configured with it. `Debug` does not show the secret.
+/// An access key imported from another S3 service, in the form that S3 clients use. `Debug` does
+/// not show the secret.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ImportedKey {
-    /// Its id: 3 to 128 printable ASCII characters, except `/`, `,`, `=` and `:`.
+    /// The access key id: 3 to 128 printable ASCII characters, except `/`, `,`, `=` and `:`.
     pub name: String,
-    /// Its secret: 8 to 128 printable ASCII characters.
+    /// The secret access key: 8 to 128 printable ASCII characters.
     pub secret: String,
 }
 
@@ -46,6 +48,7 @@ impl ImportedKey {
             (shortest..=128).contains(&text.len())
                 && text.bytes().all(|byte| byte.is_ascii_graphic())
         };
+
         let reason = if !is_valid(&self.name, 3) || self.name.contains(['/', ',', '=', ':']) {
             "the id of a key has 3 to 128 ASCII characters, without spaces or any of / , = :"
         } else if !is_valid(&self.secret, 8) {
@@ -53,6 +56,7 @@ impl ImportedKey {
         } else {
             return Ok(());
         };
+
         Err(RpcError::new(ErrorCode::BadRequest, reason)
             .hint("give its clients a new key from `wmall key create`"))
     }
@@ -96,7 +100,7 @@ text_schema!(KeyId, "WM followed by 18 hexadecimal digits.");
 pub struct Secret(pub [u8; 20]);
 
 impl Secret {
-    /// Returns the secret as S3 clients are configured with it.
+    /// Returns the secret in hexadecimal, the form that S3 clients use.
     pub fn expose(&self) -> String {
         to_hex(&self.0)
     }
@@ -124,11 +128,13 @@ pub struct AccessKey {
 }
 
 impl AccessKey {
-    /// Returns what both the key and its user, who has the scopes `of_user`, are allowed.
+    /// Returns the intersection of the key's scopes and its user's scopes, `of_user`. A key without
+    /// scopes gets all of the user's scopes.
     pub fn effective_scopes(&self, of_user: &[Scope]) -> Vec<Scope> {
         if self.scopes.is_empty() {
             return of_user.to_vec();
         }
+
         let within = |scopes: &[Scope], limits: &[Scope]| -> Vec<Scope> {
             let narrow = |scope: &Scope| {
                 let covers =
@@ -145,11 +151,12 @@ impl AccessKey {
             };
             scopes.iter().filter_map(narrow).collect()
         };
+
         [within(&self.scopes, of_user), within(of_user, &self.scopes)].concat()
     }
 }
 
-/// A valid access key, as a gateway needs it.
+/// The details of a valid access key that a gateway needs to authenticate and authorise requests.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KeyGrant {
     /// User that the key acts for.
@@ -175,6 +182,7 @@ mod tests {
                 .map(|i| all[i].clone())
                 .collect()
         };
+
         for (of_key, of_user) in (0..32).flat_map(|key| (0..32).map(move |user| (key, user))) {
             let id = KeyId([0; 9]);
             let user = "u".parse().unwrap();
@@ -186,6 +194,7 @@ mod tests {
                 created_ms: 0,
                 expires_ms: None,
             };
+
             let effective = key.effective_scopes(&of_user);
             for bucket in [None, "a".parse().ok(), "b".parse().ok(), "c".parse().ok()] {
                 for access in [Access::Read, Access::Write, Access::Admin] {

@@ -138,11 +138,13 @@ impl FromStr for Address {
         if let Ok(address) = text.parse::<SocketAddr>() {
             return Ok(address.into());
         }
+
         let malformed = || AddressError::Port(text.to_string());
         let (host, port) = text.rsplit_once(':').ok_or_else(malformed)?;
         if host.contains(':') {
             return Err(AddressError::Brackets(text.to_string()));
         }
+
         let port = port.parse().map_err(|_| malformed())?;
         Ok(Self {
             host: Host::Name(HostName::new(host.to_ascii_lowercase())?),
@@ -249,6 +251,7 @@ mod tests {
                 Ok(address)
             );
         }
+
         for text in [
             "",
             "7400",
@@ -275,6 +278,7 @@ mod tests {
         for text in ["0.0.0.0:7400", "[::]:7400", "10.0.0.1:0"] {
             assert!(Address::parse_dialled(text).is_err(), "{text}");
         }
+
         let bound = |text: &str| Address::parse_dialled(text).unwrap().to_bind().to_string();
         assert_eq!(bound("203.0.113.7:7400"), "0.0.0.0:7400");
         assert_eq!(

@@ -101,12 +101,15 @@ mod tests {
             slot: 2,
             length: 4096,
         };
+
         assert_eq!(
             crate::ids::to_hex(blake3::hash(&attestation.signing_bytes(&cluster)).as_bytes()),
             "d7ae406ef6c10163347fa5037adf7df259fcb4ae76fdee75068b41fba3bc2648"
         );
+
         let signed = attestation.sign(&cluster, &key);
         assert_eq!(signed.verify(&cluster, &public), Ok(()));
+
         let changes: [fn(&mut Attestation); 7] = [
             |a| a.disk.0 += 1,
             |a| a.incarnation.0[0] += 1,
@@ -121,6 +124,7 @@ mod tests {
             change(&mut forged.attestation);
             assert_eq!(forged.verify(&cluster, &public), Err(BadAttestation));
         }
+
         assert_eq!(
             signed.verify(&ClusterId([8; 16]), &public),
             Err(BadAttestation)

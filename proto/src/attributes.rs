@@ -12,7 +12,7 @@ pub const MAX_PART_NUMBER: u32 = 10_000;
 /// Time after its last part at which a multipart upload expires, in milliseconds.
 pub const MULTIPART_EXPIRY_MS: u64 = 7 * 86_400_000;
 
-/// What S3 clients store with an object or a part. The metadata nodes do not interpret it.
+/// Metadata that S3 clients store with an object or a part. The metadata nodes do not interpret it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Attributes {
     /// The ETag, without quotes.
@@ -45,27 +45,31 @@ impl Attributes {
         if self.etag.len() <= 128 && crate::codec::encode(self).len() <= MAX_ATTRIBUTE_BYTES {
             return Ok(());
         }
+
         let reason =
             format!("attributes are limited to {MAX_ATTRIBUTE_BYTES} bytes, and an ETag to 128");
         Err(RpcError::new(ErrorCode::OutOfBounds, reason))
     }
 }
 
-/// What a committed file becomes.
+/// The purpose of a commit, which determines how the committed file is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[allow(clippy::manual_non_exhaustive, reason = "the hidden variants are used")]
 pub enum Purpose {
-    /// The object.
+    /// The file becomes the object's content.
     Object,
-    /// The part with this number of a multipart upload of the object. It replaces an earlier one.
+    /// The file becomes the part with this number in a multipart upload of the object. It replaces
+    /// any earlier part with that number.
     Part(UploadId, u32),
-    /// The object, as the result of this multipart upload. The upload ends, and releases its parts.
+    /// The file becomes the object's content and completes this multipart upload, whose parts are
+    /// released.
     Completion(UploadId),
-    /// The copy of a stored file that replaces the one in its earlier pool. Only a metadata node may commit it.
+    /// The file is a copy in another pool, and replaces the original. Only a metadata node may
+    /// commit a move.
     Move {
         /// The [`made_at`](crate::pool::Bucket::made_at) of the bucket for which the file moves.
         bucket: u64,
-        /// The job that counts the move. `None` for a lifecycle rule.
+        /// The job whose progress includes this move. `None` for a lifecycle rule.
         job: Option<u64>,
     },
     /// A mirror's copy of a version.

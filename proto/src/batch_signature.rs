@@ -57,6 +57,7 @@ impl Signer {
         let mut out = [0; STATEMENT];
         let disk = self.disk.0.to_le_bytes();
         let fields: [&[u8]; 5] = [DOMAIN, &self.cluster.0, &disk, &self.incarnation.0, root];
+
         let mut at = 0;
         for field in fields {
             out[at..at + field.len()].copy_from_slice(field);
@@ -157,6 +158,7 @@ fn tree(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_DEPTH]>) {
                 });
             }
         }
+
         let up = |pair: &[Hash]| {
             if let [left, right] = pair {
                 node(left, right)
@@ -166,5 +168,6 @@ fn tree(mut level: Vec<Hash>) -> (Hash, Vec<[Option<Sibling>; MAX_DEPTH]>) {
         };
         level = level.chunks(2).map(up).collect();
     }
+
     (level.first().copied().unwrap_or_default(), paths)
 }

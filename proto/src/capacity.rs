@@ -132,8 +132,7 @@ impl CapacityReport {
         self.ratio_ppm.saturating_add(self.share_ppm(bytes))
     }
 
-    /// Returns the share of the usable capacity that `bytes` take.
-    /// Internal and unstable.
+    /// Returns `bytes` as a share of the usable capacity, in millionths. Internal and unstable.
     #[doc(hidden)]
     pub fn share_ppm(&self, bytes: u64) -> u64 {
         let share = u128::from(bytes) * 1_000_000 / u128::from(self.total_bytes.max(1));
@@ -142,11 +141,12 @@ impl CapacityReport {
 
     /// Returns the ratio up to which moves between pools may fill the cluster.
     ///
-    /// A move that needs more space for good stops just below the danger level. One that saves space
-    /// only borrows it, and leaves the room above the alarm to users and to repair. In a fuller
-    /// cluster, it may take a quarter of the room that is left until writes stop. `released_bytes`
-    /// await deletion.
-    /// Internal and unstable.
+    /// A move that needs more space permanently stops just below the danger level. A move that
+    /// saves space needs extra space only temporarily, and stops just below the warning level,
+    /// which leaves the rest to users and to repair. In a fuller cluster, such a move may take a
+    /// quarter of the space that is left until writes stop.
+    ///
+    /// `released_bytes` is the size of the data that awaits deletion. Internal and unstable.
     #[doc(hidden)]
     pub fn move_ceiling_ppm(&self, saves_space: bool, released_bytes: u64) -> u64 {
         const MARGIN_PPM: u64 = 10_000;
@@ -309,6 +309,7 @@ mod tests {
             (950_000, LedgerStopped),
             (u64::MAX, LedgerStopped),
         ];
+
         for (ratio, level) in table {
             assert_eq!(CapacityLevel::of(ratio), level, "{ratio}");
         }

@@ -179,11 +179,13 @@ impl ChunkCommit {
             slot,
             signature,
         } = *proof;
+
         let digest = if scheme.is_striped() {
             *self.digests.get(usize::from(slot))?
         } else {
             self.id.0
         };
+
         let receipt = Receipt {
             disk,
             incarnation,

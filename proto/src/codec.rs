@@ -69,6 +69,7 @@ pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
             limit: MAX_MESSAGE,
         });
     }
+
     let (value, used) = bincode::decode_from_slice(bytes, config())
         .map_err(|e| CodecError::Malformed(describe_decode_error(e)))?;
     match bytes.len() - used {
@@ -136,6 +137,7 @@ mod tests {
             decode::<Vec<String>>(&bytes),
             Err(CodecError::Malformed(_))
         ));
+
         assert_eq!(
             check_frame_length(u32::MAX.to_le_bytes()),
             Err(CodecError::TooLarge {

@@ -1,8 +1,8 @@
-//! What a mirror needs to make whole copies. Internal and unstable.
+//! Types that a mirror uses to copy a bucket's versions completely. Internal and unstable.
 //!
 //! A version's *origin* is the time of its first write in any cluster, in microseconds since the
-//! Unix epoch. A copy keeps it, so it identifies and orders versions across mirrors. The origin of
-//! a numbered version is its id.
+//! Unix epoch. Copies preserve the origin, which therefore identifies and orders versions across
+//! mirrors. The origin of a numbered version is its id.
 
 use std::collections::BTreeMap;
 
@@ -24,10 +24,11 @@ pub struct VersionRecord {
     pub origin: u64,
     /// `None` for a delete marker.
     pub content: Option<VersionContent>,
-    /// The lock does not include the bucket's retention.
+    /// The version's properties. Their lock does not include the bucket's retention.
     pub properties: Properties,
 }
 
+/// The content of a version that is not a delete marker.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct VersionContent {
     pub object: ObjectRecord,
@@ -39,20 +40,21 @@ pub struct VersionContent {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PassTimes {
     pub latest_ms: u64,
-    /// The last complete pass. The mirror has everything that was written earlier.
+    /// Start of the last complete pass. The mirror has everything that was written earlier.
     pub complete_ms: u64,
 }
 
-/// What a bucket may have forgotten, and how far its mirrors have come.
+/// The period for which a bucket's history is complete, and the progress of the bucket's mirrors.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct MirrorCoverage {
-    /// The bucket's creation or the last metadata restore, whichever is later. The bucket knows
-    /// all writes since.
+    /// Time of the bucket's creation or of the last metadata restore, whichever is later. The
+    /// bucket's metadata reflects every write since then.
     pub continuous_since_ms: u64,
     pub passes: BTreeMap<String, PassTimes>,
 }
 
-/// Returns the name under which a user's mirror is recorded, so that nobody else can report for it.
+/// Returns the name under which a user's mirror is recorded. It includes the user, so that other
+/// users cannot report for that mirror.
 pub fn mirror_name(user: &crate::NodeName, name: &str) -> String {
     format!("of {user} {name}")
 }

@@ -34,6 +34,7 @@ impl Promised {
             Ack::All => row.slots.len(),
             Ack::Quorum => scheme.quorum(),
         };
+
         Self {
             disks: disks.clone().count(),
             disks_needed,

@@ -260,6 +260,7 @@ mod tests {
         for code in passing {
             assert!(code.is_transient() && code.is_own_view(), "{code}");
         }
+
         for code in [
             E::Denied,
             E::Internal,
@@ -269,6 +270,7 @@ mod tests {
         ] {
             assert!(!code.is_transient() && code.is_own_view(), "{code}");
         }
+
         let verdicts = [
             E::BadRequest,
             E::NotFound,

@@ -35,7 +35,7 @@ pub enum Enforcement {
 /// The key that metadata nodes and data nodes share. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 pub struct GrantKey {
-    /// Number of the key. It rises with each change.
+    /// Version of the key, which increases whenever the key changes.
     pub epoch: u64,
     secret: [u8; 32],
 }
@@ -55,11 +55,11 @@ pub struct Grant {
     pub file: FileId,
     /// When the grant expires, in milliseconds since the Unix epoch.
     pub expires_ms: u64,
-    /// The code of each chunk.
+    /// The message authentication code of each chunk.
     pub tags: Vec<[u8; 32]>,
 }
 
-/// The part of a [`Grant`] that a caller shows for one chunk.
+/// The part of a [`Grant`] that a caller presents to read one chunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Pass {
     /// See [`GrantKey::epoch`].
@@ -68,7 +68,7 @@ pub struct Pass {
     pub file: FileId,
     /// When the grant expires, in milliseconds since the Unix epoch.
     pub expires_ms: u64,
-    /// The chunk's code.
+    /// The chunk's message authentication code.
     pub tag: [u8; 32],
 }
 
@@ -154,6 +154,7 @@ impl GrantKey {
             () if pass.expires_ms <= now_ms => "has expired",
             () => return Ok(()),
         };
+
         Err(
             RpcError::new(ErrorCode::Denied, format!("the read grant {why}"))
                 .hint("request a new grant"),
@@ -161,7 +162,7 @@ impl GrantKey {
     }
 }
 
-/// Proves that `caller` has the bytes of a piece, and not just their hash.
+/// Computes a proof that `caller` has the bytes of a piece, and not just their hash.
 pub fn possession(caller: &Actor, piece: &[u8]) -> blake3::Hash {
     let mut key = blake3::Hasher::new_derive_key("wmall 2026 possession v1");
     add_actor(&mut key, caller);
@@ -186,6 +187,7 @@ mod tests {
             .grant(&alice, FileId([4; 32]), &chunks, 1000)
             .pass(0)
             .unwrap();
+
         assert_eq!(
             key.check(&pass, &alice, &chunks[0], pass.expires_ms - 1),
             Ok(())
@@ -194,10 +196,12 @@ mod tests {
             key.check(&pass, &alice, &chunks[0], pass.expires_ms)
                 .is_err()
         );
+
         assert!(key.check(&pass, &alice, &chunks[1], 0).is_err());
         for thief in [actor(Role::Client, "bob"), actor(Role::Validator, "alice")] {
             assert!(key.check(&pass, &thief, &chunks[0], 0).is_err());
         }
+
         for other in [GrantKey::derive(&[1; 32], 8), GrantKey::derive(&[9; 32], 7)] {
             assert!(
                 other
@@ -213,6 +217,7 @@ mod tests {
                     .is_err()
             );
         }
+
         let bytes = codec::encode(&pass);
         for bit in 0..bytes.len() * 8 {
             let mut altered = bytes.clone();

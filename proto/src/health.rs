@@ -155,18 +155,21 @@ pub fn health_with(status: &ClusterStatus, others: &[Finding]) -> Vec<Finding> {
             muted: false,
         })
     };
+
     let mut findings: Vec<Finding> = TABLE
         .iter()
         .chain([&TOO_FEW_NODES])
         .filter_map(finding)
         .chain(others.to_vec())
         .collect();
+
     for finding in &mut findings {
         finding.muted = status.mutes.iter().any(|mute| mute.code == finding.code);
     }
     if others.iter().any(|finding| finding.code == "ARCHIVE_GAP") {
         keep_deletion_held(&mut findings);
     }
+
     findings.sort_by_key(|f| (f.muted, std::cmp::Reverse(f.severity)));
     findings
 }

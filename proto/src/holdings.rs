@@ -1,24 +1,29 @@
-//! What each disk holds according to the metadata, and how it has fared in challenges. Storage rewards rest on this.
+//! The data that each disk holds according to the metadata, and the disk's results in storage
+//! challenges. Storage rewards are based on these figures.
 
 use bincode::{Decode, Encode};
 
 use crate::names::NodeName;
 
-/// One disk. No figure comes from the disk's own reports.
+/// The stored bytes and challenge results of one disk. No figure comes from the disk's own reports.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DiskHolding {
     /// The disk's node.
     pub node: NodeName,
     /// The key with which the disk signs its receipts.
     pub key: [u8; 32],
-    /// The bytes in pools that survive no loss, one loss, and more. They are estimated from the number of committed
-    /// pieces, without those that have a repair ticket or lie in a slot that is still being copied or checked.
+    /// Stored bytes, by the number of losses that their pool tolerates: none, one, and more than
+    /// one.
+    ///
+    /// The figures are estimated from the number of committed pieces. Pieces are excluded if they
+    /// have a repair ticket, or if their slot is still being copied or checked.
     pub bytes: [u64; 3],
     /// Whether the disk is responsive.
     pub is_available: bool,
     /// Whether the disk is quarantined.
     pub is_quarantined: bool,
-    /// The number of challenges that it has passed, and that it has failed, since [`Holdings::tally`] began.
+    /// The numbers of challenges that the disk has passed and failed since [`Holdings::tally`] last
+    /// changed.
     pub challenges: (u64, u64),
 }
 

@@ -106,6 +106,7 @@ impl FromStr for Scope {
         let access = [Access::Read, Access::Write, Access::Admin]
             .into_iter()
             .find(|a| a.as_str() == access);
+
         let bucket = match bucket {
             "*" => None,
             name => Some(BucketName::new(name).map_err(|e| e.to_string())?),
@@ -267,6 +268,7 @@ impl AuditRecord {
     pub fn hash(&self) -> [u8; 32] {
         let by = self.by.as_ref().map(Actor::to_string).unwrap_or_default();
         let refused = self.refused.map_or("", ErrorCode::as_str);
+
         let mut hasher = blake3::Hasher::new_derive_key("wmall 2026 audit record v1");
         hasher.update(&self.number.to_le_bytes());
         hasher.update(&self.at_ms.to_le_bytes());
@@ -298,11 +300,13 @@ mod tests {
         assert!(!write.allows(Some(&blocks), Access::Admin));
         assert!(!write.allows(Some(&other), Access::Read), "another bucket");
         assert!(!write.allows(None, Access::Read), "all buckets");
+
         assert!(
             scope("*:read").allows(None, Access::Read)
                 && scope("*:read").allows(Some(&other), Access::Read)
         );
         assert!(!scope("*:read").allows(Some(&other), Access::Write));
+
         for text in ["blocks:write", "*:admin"] {
             assert_eq!(scope(text).to_string(), text);
         }
@@ -325,11 +329,13 @@ mod tests {
             refused: None,
             before: [9; 32],
         };
+
         let hex = crate::ids::to_hex(&line.hash());
         assert_eq!(
             hex, "289a8b3774c6940d4295f2782f214cff47454cab3795b3b9d87129cddbd1c59a",
             "golden vector of docs/formats.md"
         );
+
         let changes: [fn(&mut AuditRecord); 6] = [
             |l| l.number += 1,
             |l| l.at_ms += 1,

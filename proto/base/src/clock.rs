@@ -1,5 +1,5 @@
-//! This machine's wall clock. Replicated state never depends on it directly: the cluster has its own clock,
-//! to which this one contributes one reading among many.
+//! This machine's wall clock. Replicated state never depends on it directly, but on the cluster
+//! clock, which combines readings from many machines.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

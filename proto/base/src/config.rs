@@ -75,6 +75,7 @@ fn load_with<T: DeserializeOwned>(
         path: shown.clone(),
         source,
     })?;
+
     let parse_error = |error: toml::de::Error| {
         let at = error.span().map_or(0, |s| s.start).min(text.len());
         let line = text.as_bytes()[..at]
@@ -89,6 +90,7 @@ fn load_with<T: DeserializeOwned>(
         }
     };
     let mut table = parse_table(&text).map_err(parse_error)?;
+
     let invalid = |why| ConfigError::Invalid {
         path: shown.clone(),
         why,
@@ -102,6 +104,7 @@ fn load_with<T: DeserializeOwned>(
     if variables.is_empty() {
         return typed;
     }
+
     let names: Vec<String> = variables.iter().map(|(name, _)| name.clone()).collect();
     for (name, value) in variables {
         overlay(&mut table, &name, &value)?;
@@ -122,8 +125,8 @@ fn parse_table(text: &str) -> Result<Table, toml::de::Error> {
 
 /// Deserializes a table. Internal and unstable.
 ///
-/// It goes through the table's text, because a second deserializer would compile every
-/// configuration type's visitors again.
+/// Parses the table's text form, because a second deserializer would compile every configuration
+/// type's visitors again.
 #[doc(hidden)]
 pub fn from_table<T: DeserializeOwned>(table: &Table) -> Result<T, toml::de::Error> {
     toml::from_str(&table.to_string())
@@ -160,6 +163,7 @@ pub fn settings<T: Serialize + DeserializeOwned>(path: &Path) -> Result<Vec<Sett
     let variables: Vec<String> = std::env::vars()
         .filter_map(|(name, _)| key_of(&name))
         .collect();
+
     let origin = |key: &String| match key {
         key if variables
             .iter()
@@ -233,6 +237,7 @@ fn render(
     head: &[&str],
     shown: &[&str],
 ) -> Result<String, ConfigError> {
+    // A key holds its default if the configuration parses to the same value without it.
     let mut table = whole.clone();
     let mut left_out = Vec::new();
     for key in whole.keys() {
@@ -243,6 +248,7 @@ fn render(
             left_out.push((key, value));
             continue;
         }
+
         table.insert(key.clone(), value);
         // Also omit defaults inside sections and inside the tables of an array.
         for at in 0..inner(&mut table, key).len() {
@@ -273,6 +279,7 @@ fn render(
             value => text += &format!("{key} = {value}\n"),
         }
     }
+
     // Write a section with a single value as one dotted key.
     let (short, sections): (Vec<_>, Vec<_>) = sections.into_iter().partition(|(_, section)| {
         section
@@ -288,6 +295,7 @@ fn render(
                 .map(|(of, value)| format!("{key}.{of} = {value}\n")),
         );
     }
+
     let commented = left_out
         .iter()
         .filter(|(key, _)| shown.contains(&key.as_str()));
@@ -324,10 +332,12 @@ fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError
         .replace("__", ".")
         .to_ascii_lowercase();
     let (key, value) = renamed::convert(&key, typed(value)).map_err(misfit)?;
+
     let mut path = key.split('.');
     let Some(last) = path.next_back() else {
         return Ok(());
     };
+
     let mut place = table;
     while let Some(section) = path.next() {
         let next = match place
@@ -342,6 +352,7 @@ fn overlay(table: &mut Table, name: &str, value: &str) -> Result<(), ConfigError
         let no_section = || misfit(format!("{section} is not a section, or has no such entry"));
         place = next.and_then(Value::as_table_mut).ok_or_else(no_section)?;
     }
+
     place.insert(last.into(), value);
     Ok(())
 }
@@ -445,6 +456,7 @@ mod tests {
             log: disk("z", 0),
             ..Deep::default()
         };
+
         let text = to_text(&value, &["Of a test."], &["grace"]).unwrap();
         let expected = "# Of a test.\nname = \"a\"\ndisks = [\n    { path = \"x\" },\n    \
                         { path = \"y\", size = 3 },\n]\nops.port = 7\nlog.path = \"z\"\n# grace = 0\n";
@@ -457,6 +469,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a.toml");
         std::fs::write(&path, "name = \"a\"\n[ops]\nport = 7\n").unwrap();
+
         let all = settings::<Deep>(&path).unwrap();
         let shown = |key: &str| {
             let found = all.iter().find(|setting| setting.key == key).unwrap();

@@ -17,8 +17,8 @@ const SPANS: [(u64, &str, &str); 6] = [
 /// Size units, largest first: power of two and suffix.
 const SIZES: [(u32, &str); 4] = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
 
-/// Prints a warning about a user-supplied value to stderr, once per process. A configuration is parsed
-/// several times, and before logging is set up.
+/// Prints a warning about a user-supplied value, once per process, because a configuration is
+/// parsed several times. Uses stderr, because logging is not set up yet.
 pub(crate) fn warn(text: String) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if PRINTED
@@ -35,6 +35,7 @@ fn unit_bytes(unit: &str) -> Option<u128> {
     if matches!(unit, "" | "B") {
         return Some(1);
     }
+
     let (prefix, rest) = unit.split_at_checked(1)?;
     let power = "KMGTP".find(prefix)? as u32 + 1;
     match rest {
@@ -50,6 +51,7 @@ fn unit_bytes(unit: &str) -> Option<u128> {
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let invalid = || format!("{text:?} is not a size; write it like 4096, 10GB or 1.5TiB");
     let too_large = || format!("{text} is too large");
+
     let trimmed = text.trim().trim_start_matches('+');
     let number = trimmed.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = unit_bytes(&trimmed[number.len()..].to_ascii_uppercase()).ok_or_else(invalid)?;
@@ -58,11 +60,13 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
         .split_once('.')
         .unwrap_or((number.trim_end(), ""));
     let digits = format!("{whole}{fraction}");
+
     // "1.500" without a unit may mean fifteen hundred.
     let is_ambiguous = unit == 1 && !fraction.is_empty();
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) || is_ambiguous {
         return Err(invalid());
     }
+
     let scaled = digits
         .parse::<u128>()
         .ok()
@@ -104,6 +108,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         number = word;
         rest = after;
     }
+
     let parsed = humantime::parse_duration(&normal).map_err(|_| {
         format!("{text:?} is not a duration; write it with a unit, like 500ms, 10min or 14days")
     })?;
@@ -189,6 +194,7 @@ mod tests {
                 (shown, Ok(bytes))
             );
         }
+
         for (ms, shown) in [
             (0, "0ms"),
             (1_500, "1500ms"),
@@ -216,6 +222,7 @@ mod tests {
         ] {
             assert_eq!(parse_bytes(text), Ok(bytes), "{text}");
         }
+
         for text in [
             "1,5GB",
             "1.500",
@@ -229,6 +236,7 @@ mod tests {
         ] {
             assert!(parse_bytes(text).is_err(), "{text}");
         }
+
         for (text, same) in [
             ("14D", "14days"),
             ("2 Weeks", "14days"),
@@ -249,6 +257,7 @@ mod tests {
             (parse_ms("10min"), parse_ms("1h 30m")),
             (Ok(600_000), Ok(5_400_000))
         );
+
         for text in ["4X", "", "99999999999T", "-1"] {
             assert!(parse_bytes(text).is_err(), "{text}");
         }

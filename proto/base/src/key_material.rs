@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
-/// No key file is larger.
+/// Maximum size of a key file. Larger files are not inspected.
 const MAX_BYTES: u64 = 128 << 10;
 /// The start of the first line of each kind of key file.
 const HEADS: [&str; 7] = [
@@ -40,6 +40,7 @@ pub fn protect(path: &Path) -> io::Result<()> {
     {
         return Ok(());
     }
+
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
     if is_key(&bytes) {
@@ -70,6 +71,7 @@ mod tests {
                 "{key}"
             );
         }
+
         assert!(is_key(b"wmall keyring 1\n\xff\x00"));
         assert!(
             !is_key(b"notes\nwmall credential fetch\n")

@@ -67,6 +67,8 @@ impl TempPath {
     fn make<T>(target: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<(Self, T)> {
         let name = target.file_name().ok_or(ErrorKind::IsADirectory)?;
         let path = parent(target).join(temporary_name(name, crate::random::bytes()));
+
+        // Holding the lock during creation ensures that `remove_all` cannot miss the new path.
         let mut unfinished = unfinished();
         if unfinished.ends {
             return Err(io::Error::new(
@@ -74,6 +76,7 @@ impl TempPath {
                 "the process is exiting",
             ));
         }
+
         let made = make(&path)?;
         unfinished.paths.insert(path.clone());
         Ok((Self(path), made))
@@ -127,6 +130,7 @@ fn kind_of(target: &Path) -> io::Result<Kind> {
             .to_os_string();
         let folder = parent(&path).canonicalize()?;
         path = folder.join(name);
+
         // An open descriptor. It may refer to a regular file, but that file is not ours to replace.
         if folder.starts_with("/proc") {
             return Ok(Kind::Special(path));
@@ -196,6 +200,7 @@ impl OutFile {
             }
             Kind::Plain(path) => path,
         };
+
         let new = |path: &Path| {
             OpenOptions::new()
                 .read(true)
@@ -204,10 +209,12 @@ impl OutFile {
                 .open(path)
         };
         let (beside, file) = TempPath::make(&target, new)?;
+
         // Preserve the permissions of the file being replaced.
         if let Ok(meta) = fs::metadata(&target) {
             file.set_permissions(Permissions::from_mode(meta.permissions().mode() & 0o777))?;
         }
+
         Ok(Self {
             file,
             beside: Some((beside, target)),
@@ -256,6 +263,7 @@ impl OutFile {
                 synced => synced,
             };
         };
+
         file.sync_all()?;
         fs::rename(&beside.0, &target)?;
         beside.forget();
@@ -312,11 +320,14 @@ mod tests {
         fs::write(folder.path().join("name.part"), "the user's own").unwrap();
         let mut one = OutFile::create(&target).unwrap();
         let mut other = OutFile::create(&target).unwrap();
+
         write(&mut one, b"one, and longer");
         write(&mut other, b"other");
         assert!(!target.exists(), "nothing is there before it is whole");
+
         other.publish().unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"other");
+
         one.publish().unwrap();
         assert_eq!(fs::read(&target).unwrap(), b"one, and longer");
         assert_eq!(names(folder.path()), ["name", "name.part"]);
@@ -331,6 +342,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let target = folder.path().join("name");
         fs::write(&target, "before").unwrap();
+
         let mut out = OutFile::create(&target).unwrap();
         write(&mut out, b"half");
         let there = names(folder.path());
@@ -340,6 +352,7 @@ mod tests {
                 .any(|n| n.starts_with(".name.") && n.ends_with(SUFFIX)),
             "{there:?}"
         );
+
         drop(out);
         let scratch = ScratchFolder::beside(&target).unwrap();
         fs::write(scratch.path().join("file"), "x").unwrap();
@@ -356,6 +369,7 @@ mod tests {
         fs::write(&target, "before").unwrap();
         fs::set_permissions(&target, Permissions::from_mode(0o640)).unwrap();
         std::os::unix::fs::symlink("name", &link).unwrap();
+
         let mut out = OutFile::create(&link).unwrap();
         write(&mut out, b"after");
         out.publish().unwrap();
@@ -365,6 +379,7 @@ mod tests {
             fs::metadata(&target).unwrap().permissions().mode() & 0o777,
             0o640
         );
+
         // A dangling link is followed too. A directory is not a valid target.
         fs::remove_file(&target).unwrap();
         OutFile::create(&link).unwrap().publish().unwrap();
@@ -404,6 +419,7 @@ mod tests {
                 all
             }
         });
+
         let out = OutFile::create(&pipe).unwrap();
         let scratch = ScratchFolder::beside(&pipe).unwrap();
         fs::write(out.staged(&scratch), "through").unwrap();

@@ -36,6 +36,7 @@ impl Times {
             Some((last, longest)) if *last >= second => *longest = took.max(*longest),
             _ => self.ended.push_back((second, took)),
         }
+
         while self
             .ended
             .front()
@@ -127,6 +128,7 @@ impl Delays {
         let Some(first) = minute.checked_sub(MINUTES) else {
             return Duration::ZERO;
         };
+
         let times = self.lock();
         let of = |minute: u64| times.second_longest(minute * MINUTE..(minute + 1) * MINUTE);
         (first..minute).map(of).min().unwrap_or_default()
@@ -151,12 +153,15 @@ mod tests {
             delays.end(at(to));
         };
         assert_eq!(delays.slow(at(0)), ms(0));
+
         write(0, 10);
         write(1000, 4000);
         assert_eq!(delays.slow(at(4000)), ms(10), "one alone is a hiccup");
+
         // Operations that complete in the same second count as one sample.
         write(4000, 4900);
         assert_eq!(delays.slow(at(4900)), ms(10));
+
         write(5000, 7500);
         assert_eq!(delays.slow(at(7500)), ms(2500));
         assert_eq!(delays.slow(at(63_999)), ms(2500));
@@ -181,6 +186,7 @@ mod tests {
             delays.write_in_progress_for(start + Duration::from_secs(20)),
             Duration::from_secs(20)
         );
+
         delays.end(start + Duration::from_secs(20));
         assert_eq!(delays.slow(start + Duration::from_secs(20)), Duration::ZERO);
         assert_eq!(
@@ -194,6 +200,7 @@ mod tests {
         let start = Instant::now();
         let at = |second: u64| start + Duration::from_secs(second);
         let delays = Delays::new(start);
+
         // One operation per second, each taking 200 ms except during the fourth minute.
         for second in 0..1200 {
             let took = if (180..240).contains(&second) {
@@ -210,6 +217,7 @@ mod tests {
             };
             assert_eq!(delays.lasting(at(second)), expected, "after {second} s");
         }
+
         assert_eq!(
             delays.lasting(at(1300)),
             ms(0),

@@ -45,6 +45,7 @@ impl Direct {
         if middle == 0 || self.direct_handle(number, file).is_none() {
             return Ok((length, 0));
         }
+
         if self.buffer.is_empty() {
             self.buffer = vec![0; BUFFER + PAGE];
         }
@@ -52,6 +53,7 @@ impl Direct {
         let Some((_, Some(way))) = &self.open else {
             return Ok((length, 0));
         };
+
         let mut rest = PartsCursor { parts, at: 0 };
         rest.skip(head);
         let mut done = 0;
@@ -80,6 +82,7 @@ impl Direct {
                 }
             }
         }
+
         Ok((head, length - head - middle))
     }
 
@@ -106,6 +109,7 @@ impl Direct {
             }
             self.open = Some((number, way.ok()));
         }
+
         self.open.as_ref().and_then(|(_, way)| way.as_ref())
     }
 }
@@ -158,6 +162,7 @@ mod tests {
         file.set_len(16 << 20).unwrap();
         file.write_all_at(&[7; 8192], 0).unwrap();
         let parts: Vec<Bytes> = bytes.chunks(70_001).map(Bytes::copy_from_slice).collect();
+
         let mut direct = Direct::default();
         let (head, tail) = direct.write((1, &file), &parts, 5000).unwrap();
         assert_eq!(
@@ -166,6 +171,7 @@ mod tests {
             "the temporary files need a file system that has O_DIRECT"
         );
         assert_eq!(tail, (5000 + bytes.len()) % PAGE);
+
         let mut there = vec![0; bytes.len()];
         file.read_exact_at(&mut there, 5000).unwrap();
         assert_eq!(
@@ -177,6 +183,7 @@ mod tests {
             "the rest of the page is another one's"
         );
         assert!(there[bytes.len() - tail..].iter().all(|b| *b == 0));
+
         // A direct write invalidates the pages that the previous read cached.
         let other = content(bytes.len()).iter().map(|b| !b).collect::<Vec<_>>();
         direct
@@ -210,6 +217,7 @@ mod tests {
             let mut rest = PartsCursor { parts: &parts, at: 0 };
             let skip = skip.min(all.len());
             rest.skip(skip);
+
             let mut seen = Vec::new();
             while seen.len() + turn <= all.len() - skip {
                 let mut into = vec![0; turn];

@@ -90,6 +90,7 @@ impl RecordHeader {
         out.extend_from_slice(&self.position.offset.to_le_bytes());
         out.extend_from_slice(&self.durable_before.to_le_bytes());
         out.extend_from_slice(meta);
+
         let crc = salt.checksum(&out);
         out.extend_from_slice(&crc.to_le_bytes());
         out
@@ -104,11 +105,13 @@ impl RecordHeader {
         if bytes[..4] != RECORD_MAGIC || bytes[4] != VERSION || u32_at(12) != segment as u32 {
             return None;
         }
+
         let meta_length = usize::from(u16::from_le_bytes([bytes[6], bytes[7]]));
         let payload_length = u32_at(8) as usize;
         if meta_length > MAX_META || payload_length > MAX_PAYLOAD {
             return None;
         }
+
         let position = Position {
             segment,
             offset: u64_at(16),
@@ -176,6 +179,7 @@ pub(crate) fn check_segment_header(
     if crc32c::crc32c(body).to_le_bytes() != crc || body[..8] != SEGMENT_MAGIC {
         return Ok(None);
     }
+
     if body[8] != VERSION {
         return Err(OpenError::Version {
             found: body[8],
@@ -195,6 +199,7 @@ pub(crate) fn check_segment_header(
             why: "the segment number in the header does not match the file name".into(),
         });
     }
+
     let mut nonce = [0; 16];
     nonce.copy_from_slice(&body[40..56]);
     Ok(Some(Salt::of(&nonce)))
@@ -218,6 +223,7 @@ mod tests {
         assert!(
             matches!(check_segment_header(&header, &[5; 16], 7), Ok(Some(found)) if found == salt)
         );
+
         let position = Position {
             segment: 7,
             offset: 64,
@@ -231,6 +237,7 @@ mod tests {
         };
         let bytes = record.encode(b"me", salt);
         assert_eq!(hex(&bytes), RECORD_VECTOR);
+
         let fixed = bytes.first_chunk::<RECORD_FIXED>().unwrap();
         assert!(check_meta(fixed, &bytes[RECORD_FIXED..], salt));
         assert!(

@@ -29,6 +29,7 @@ impl IoFault {
         // File systems that checksum their data return `EBADMSG` on a mismatch.
         const MEDIUM: [Errno; 3] = [Errno::IO, Errno::NODATA, Errno::BADMSG];
         const PROCESS: [Errno; 4] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::AGAIN];
+
         let code = error.raw_os_error();
         let is = |errno: &Errno| Some(errno.raw_os_error()) == code;
         match error.kind() {

@@ -71,6 +71,7 @@ impl Journal {
     ) -> Result<Self, OpenError> {
         let segments = Arc::new(Segments::new(disk, options.identity, options.nonce));
         let tail = recover(&segments, &options, &mut visitor)?;
+
         let queue = Arc::new(Queue::new(options.queue_bytes));
         let largest = options.segment_bytes - SEGMENT_OVERHEAD;
         let limits = Limits {
@@ -80,6 +81,7 @@ impl Journal {
         };
         let writes = Arc::new(Delays::new(Instant::now()));
         let reads = Delays::new(Instant::now());
+
         let writer = Writer::new(
             segments.clone(),
             queue.clone(),
@@ -90,6 +92,7 @@ impl Journal {
         let thread = std::thread::Builder::new()
             .name(options.name)
             .spawn(move || writer.run())?;
+
         Ok(Self {
             segments,
             queue,
@@ -130,6 +133,7 @@ impl Journal {
         if let Some(record) = records.iter().find(too_large) {
             return done(Err(AppendError::TooLarge(record.size())));
         }
+
         if let Err((append, error)) = self.queue.push(Append {
             records,
             done,
@@ -213,6 +217,7 @@ impl Journal {
             )
         };
         let opened = self.segments.segment(segment).ok_or_else(missing)?;
+        // Both header copies are lost, so no record of this segment can be verified.
         let Some(salt) = opened.salt else {
             let to = opened.file.size()?.saturating_sub(SEGMENT_FOOTER);
             damaged(Damage::Gap {
@@ -222,6 +227,7 @@ impl Journal {
             });
             return Ok(());
         };
+
         let mut scanner = Scanner::new(&opened, salt, segment, SEGMENT_HEADER, false)?;
         loop {
             let position = Position {

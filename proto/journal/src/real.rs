@@ -39,6 +39,7 @@ impl RealDisk {
                 File::open(parent)?.sync_all()?;
             }
         }
+
         let handle = File::open(&folder)?;
         Ok(Self {
             folder,
@@ -81,6 +82,7 @@ impl Disk for RealDisk {
             .write(true)
             .create_new(true)
             .open(&path)?;
+
         let checked = allocate(&file, size).and_then(|()| {
             let stat = rustix::fs::statvfs(&self.folder)?;
             let left = stat.f_bavail * stat.f_frsize;
@@ -95,6 +97,7 @@ impl Disk for RealDisk {
             let _ = std::fs::remove_file(&path);
             return Err(error);
         }
+
         Ok(self.file(file))
     }
 
@@ -122,6 +125,7 @@ impl Disk for RealDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
+        // The direct I/O handle may refer to this file, and would keep its space allocated.
         self.direct
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -141,6 +145,7 @@ fn allocate(file: &File, size: u64) -> io::Result<()> {
         Err(Errno::OPNOTSUPP | Errno::NOSYS) => {}
         outcome => return Ok(outcome?),
     }
+
     let zeros = vec![0; BLOCK as usize];
     for offset in (0..size).step_by(zeros.len()) {
         file.write_all_at(&zeros[..BLOCK.min(size - offset) as usize], offset)?;
@@ -181,6 +186,7 @@ impl DiskFile for RealFile {
         // Ignoring the poison is safe: a writer that panicked leaves no state that the next one relies on.
         let mut direct = self.direct.lock().unwrap_or_else(PoisonError::into_inner);
         let (head, tail) = direct.write((self.number, &self.file), parts, offset)?;
+
         let length: usize = parts.iter().map(Bytes::len).sum();
         self.write_at(&cut(parts, 0, head), offset)?;
         self.write_at(
@@ -189,8 +195,9 @@ impl DiskFile for RealFile {
         )
     }
 
-    /// Linux sizes a folio of the page cache by the write that creates it, and a later write dirties all of it. After one
-    /// large write of zeros, each small record would count as megabytes.
+    /// Writes the zeros in small steps. Linux sizes a page cache folio by the write that creates
+    /// it, and a later write dirties the whole folio. After one large write of zeros, each small
+    /// record would therefore dirty megabytes.
     fn write_zeros(&self, mut range: Range<u64>) -> io::Result<()> {
         const FOLIO: u64 = 16 << 10;
 
@@ -320,7 +327,9 @@ mod tests {
         file.write_past_cache(&[Bytes::from(vec![1; 64 << 10])], 0)
             .unwrap();
         drop(file);
+
         disk.remove("segment").unwrap();
+
         let open = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
         let links = open.filter_map(|entry| std::fs::read_link(entry.path()).ok());
         let held: Vec<PathBuf> = links

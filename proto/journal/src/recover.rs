@@ -79,10 +79,12 @@ pub(crate) fn recover(
             file.sync_data()?;
             file.forget_cached(0, file.size()?);
         }
+
         let (salt, whole) = read_header(&file, options, number)?;
         let size = file.size()?;
         let segment = Segment { file, salt, size };
         segments.add(number, segment.clone());
+
         let from = options.replay_from.unwrap_or(Position {
             segment: 0,
             offset: 0,
@@ -102,6 +104,7 @@ pub(crate) fn recover(
             });
             continue;
         };
+
         let start = match from.segment.cmp(&number) {
             std::cmp::Ordering::Less => SEGMENT_HEADER,
             std::cmp::Ordering::Equal => from.offset.max(SEGMENT_HEADER),
@@ -115,6 +118,7 @@ pub(crate) fn recover(
             tail.size = tail.size.min(tail.offset + SEAL_SIZE);
         }
     }
+
     if let Some(tail) = &tail {
         tail.file.sync_data()?;
         segments.disk().sync_dir()?;
@@ -146,12 +150,14 @@ fn read_header(
         }
     }
     let [first, second] = found;
+
     // If the block that contains the footer is unreadable, records cannot be written into it.
     let footer = size.saturating_sub(SEGMENT_FOOTER) / IO_BLOCK * IO_BLOCK;
     let appendable = match file.read_vec(footer, (size - footer) as usize) {
         Err(error) if is_unreadable(&error) => false,
         read => read.map(|_| true)?,
     };
+
     if first.is_none() || first != second {
         tracing::error!(
             name: "a_header_of_a_segment_is_damaged",
@@ -159,6 +165,7 @@ fn read_header(
             "a segment header is damaged"
         );
     }
+
     Ok((
         first.or(second),
         appendable && first.is_some() && first == second,
@@ -183,6 +190,7 @@ fn report_lost_segment(
             why: "both copies of the segment header are damaged".into(),
         });
     };
+
     let to = segment.file.size()?.saturating_sub(SEGMENT_FOOTER);
     if is_replayed {
         damaged(Damage::Gap {
@@ -194,6 +202,8 @@ fn report_lost_segment(
     Ok(to)
 }
 
+/// Returns the numbers of the live segments in ascending order, after cleaning up any interrupted
+/// creation or retirement. Fails if a segment is missing without having been retired.
 fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, OpenError> {
     let mut numbers = Vec::new();
     for name in segments.disk().list()? {
@@ -204,6 +214,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
         numbers.extend(parse_segment_name(&name));
     }
     numbers.sort_unstable();
+
     let retired = match (Retired::load(&**segments.disk()), &mut visitor.damaged) {
         (Err(OpenError::Retired(why)), Some(damaged)) if !numbers.is_empty() => {
             let anew = Retired::between(&numbers);
@@ -213,6 +224,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
         }
         (loaded, _) => loaded?,
     };
+
     if let Some(retired) = &retired {
         // Finish any retirement that a crash interrupted.
         for &number in numbers.iter().filter(|&&n| retired.contains(n)) {
@@ -220,6 +232,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
         }
         numbers.retain(|&n| !retired.contains(n));
     }
+
     let first = retired
         .as_ref()
         .map(|r| r.first)
@@ -227,6 +240,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
         .unwrap_or(0);
     let gone = |n: u64| retired.as_ref().is_some_and(|r| r.contains(n));
     let mut expected = (first..).filter(|&n| !gone(n));
+
     if let Some(retired) = retired.as_ref().filter(|_| numbers.is_empty()) {
         // The newest segment is never retired, so a retired list without any segment means that segments were
         // lost.
@@ -239,6 +253,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
             why: "all segments are missing".into(),
         });
     }
+
     for &number in &numbers {
         if let Some(missing) = expected.next().filter(|&n| n != number) {
             let position = Position {
@@ -251,6 +266,7 @@ fn list(segments: &Segments, visitor: &mut Visitor<'_>) -> Result<Vec<u64>, Open
             });
         }
     }
+
     segments.set_retired(retired);
     Ok(numbers)
 }
@@ -276,6 +292,7 @@ fn replay_segment(
             size,
         })
     };
+
     loop {
         let position = Position {
             segment,
@@ -299,6 +316,7 @@ fn replay_segment(
                     true => classify_tail(&mut scanner, &*opened.file)?,
                     false => Ending::Rotten(position.offset),
                 };
+
                 match (ending, &mut visitor.damaged) {
                     (Ending::Torn(dirty_end), _) => {
                         clear(&opened.file, position.offset, dirty_end)?;
@@ -315,6 +333,7 @@ fn replay_segment(
                         });
                     }
                 }
+
                 // The rest of the segment has no valid record, so nothing more is appended to it.
                 if scanner.offset >= scanner.size() {
                     return Ok(tail(scanner.size(), scanner.size()).filter(|_| last));
@@ -363,10 +382,12 @@ pub(crate) fn skip_damage(
         scanner.offset = from + header.size();
         return Ok(());
     }
+
     let mut at = from + ALIGN;
     while at < scanner.size() && scanner.record_at(at)?.is_none() {
         at += ALIGN;
     }
+
     let to = at.min(scanner.size());
     damaged(Damage::Gap { segment, from, to });
     scanner.offset = to;
@@ -416,6 +437,7 @@ fn classify_tail(scanner: &mut Scanner, file: &dyn DiskFile) -> Result<Ending, O
         }
         at += ALIGN;
     }
+
     Ok(Ending::Torn(dirty_end))
 }
 

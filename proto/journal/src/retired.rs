@@ -66,6 +66,7 @@ impl Retired {
         self.numbers
             .iter()
             .for_each(|n| out.extend_from_slice(&n.to_le_bytes()));
+
         let crc = crc32c::crc32c(&out);
         out.extend_from_slice(&crc.to_le_bytes());
         out
@@ -78,16 +79,19 @@ impl Retired {
         if crc32c::crc32c(body).to_le_bytes() != *crc {
             return Err("checksum mismatch");
         }
+
         let words = body.get(16..).ok_or("the file is too short")?;
         if body[..8] != MAGIC || body[8] != VERSION {
             return Err("wrong magic number or unsupported version");
         }
+
         let mut words = words
             .chunks_exact(8)
             .map(|w| w.iter().rev().fold(0, |n, &b| n << 8 | u64::from(b)));
         let (Some(first), Some(count)) = (words.next(), words.next()) else {
             return Err("the file is too short");
         };
+
         let numbers: BTreeSet<u64> = words.collect();
         if numbers.len() as u64 != count {
             return Err("the number of entries does not match the header");
@@ -101,6 +105,7 @@ impl Retired {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error.into()),
         };
+
         let bytes = match file.read_vec(0, file.size()? as usize) {
             Err(error) if is_unreadable(&error) => {
                 return Err(OpenError::Retired(format!(
@@ -109,6 +114,7 @@ impl Retired {
             }
             read => read?,
         };
+
         Self::decode(&bytes)
             .map(Some)
             .map_err(|why| OpenError::Retired(why.into()))
@@ -119,10 +125,12 @@ impl Retired {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
+
         let bytes = self.encode();
         let file = disk.create(TEMPORARY, bytes.len() as u64)?;
         file.write_at(&[Bytes::from(bytes)], 0)?;
         file.sync_all()?;
+
         disk.rename(TEMPORARY, NAME)?;
         disk.sync_dir()
     }
@@ -136,6 +144,7 @@ mod tests {
     fn lists_round_trip_and_no_changed_byte_passes() {
         let list = Retired::after(None, &[3, 5], [2, 4, 6].into_iter());
         assert!(list.contains(1) && !list.contains(2) && list.contains(3) && !list.contains(6));
+
         let later = Retired::after(Some(&list), &[2], [4, 6].into_iter());
         assert_eq!(
             (
@@ -144,6 +153,7 @@ mod tests {
             ),
             (4, vec![5])
         );
+
         let bytes = list.encode();
         assert_eq!(Retired::decode(&bytes), Ok(list));
         for i in 0..bytes.len() {

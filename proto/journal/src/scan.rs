@@ -59,6 +59,7 @@ pub(crate) enum Step {
     Nothing,
 }
 
+/// A cursor over the records of one segment, with a read-ahead window.
 pub(crate) struct Scanner {
     file: Arc<dyn DiskFile>,
     salt: Salt,
@@ -68,7 +69,7 @@ pub(crate) struct Scanner {
     window_start: u64,
     /// Start offsets of the unreadable blocks.
     unreadable: BTreeSet<u64>,
-    /// Whether an unreadable block was hit since the last `look` began.
+    /// Whether an unreadable block was hit since the last `peek` began.
     met_unreadable: bool,
     pub(crate) offset: u64,
     pub(crate) meta: Vec<u8>,
@@ -104,7 +105,7 @@ impl Scanner {
         self.size
     }
 
-    /// Returns whether the last `look` hit an unreadable block.
+    /// Returns whether the last `peek` hit an unreadable block.
     pub(crate) fn met_unreadable(&self) -> bool {
         self.met_unreadable
     }
@@ -119,6 +120,7 @@ impl Scanner {
         if self.verify_payload && !self.payload_is_valid(&header)? {
             return Ok(Step::Nothing);
         }
+
         Ok(if header.kind == KIND_SEAL {
             Step::Seal
         } else {
@@ -148,6 +150,7 @@ impl Scanner {
         {
             return Ok(None);
         }
+
         let Some(fixed) = self.bytes(at, RECORD_FIXED)? else {
             return Ok(None);
         };
@@ -157,14 +160,17 @@ impl Scanner {
         let Some(header) = RecordHeader::decode(&fixed, self.segment) else {
             return Ok(None);
         };
+
         let salt = self.salt;
         if header.position.offset != at || at + header.size() > self.size {
             return Ok(None);
         }
+
         let tail = self.bytes(at + RECORD_FIXED as u64, header.meta_length + 4)?;
         let Some(tail) = tail.filter(|t| check_meta(&fixed, t, salt)) else {
             return Ok(None);
         };
+
         self.meta = tail[..header.meta_length].to_vec();
         Ok(Some(header))
     }
@@ -183,6 +189,7 @@ impl Scanner {
             at += n as u64;
             left -= n;
         }
+
         Ok(self
             .bytes(at, 4)?
             .is_some_and(|stored| stored == crc.to_le_bytes()))
@@ -194,6 +201,7 @@ impl Scanner {
         if at + n as u64 > self.size {
             return Ok(None);
         }
+
         let inside = at >= self.window_start
             && at + n as u64 <= self.window_start + self.window.len() as u64;
         if !inside {
@@ -205,10 +213,12 @@ impl Scanner {
                 read => read?,
             }
         }
+
         if self.is_unreadable(at, n) {
             self.met_unreadable = true;
             return Ok(None);
         }
+
         let start = (at - self.window_start) as usize;
         Ok(Some(&self.window[start..start + n]))
     }
@@ -220,6 +230,7 @@ impl Scanner {
         if !self.unreadable.is_empty() {
             return ALIGN;
         }
+
         let read = usize::try_from(at - self.window_start)
             .ok()
             .and_then(|start| self.window.get(start..));
@@ -241,6 +252,8 @@ impl Scanner {
         n > 0 && self.unreadable.range(first..at + n as u64).next().is_some()
     }
 
+    /// Fills the window block by block after a media error. Unreadable blocks are recorded and
+    /// filled with zeros.
     fn read_in_blocks(&mut self, why: &io::Error) -> io::Result<()> {
         let start = self.window_start;
         let end = self.window_start + self.window.len() as u64;

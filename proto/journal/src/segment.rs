@@ -139,6 +139,7 @@ impl Segments {
         if gone.is_empty() {
             return Ok(());
         }
+
         let numbers = self.numbers();
         let mut retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
         if retired.is_some() || !numbers.starts_with(gone) {
@@ -147,6 +148,7 @@ impl Segments {
             next.save(&*self.disk)?;
             *retired = Some(next);
         }
+
         for n in gone {
             let segment = self
                 .files
@@ -157,6 +159,7 @@ impl Segments {
                 .fetch_sub(segment.map_or(0, |segment| segment.size), Ordering::Relaxed);
             self.disk.remove(&segment_name(*n))?;
         }
+
         self.disk.sync_dir()
     }
 }

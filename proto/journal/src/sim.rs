@@ -40,9 +40,10 @@ pub enum Fault {
 
 #[derive(Default)]
 struct FileState {
+    /// The contents that reads see, as from the page cache.
     volatile: Vec<u8>,
-    /// Ends with the last byte that was ever written. Most of a large file stays zero, and is never
-    /// copied.
+    /// The contents that survive a power cut, up to the last byte that was ever written. The zeros
+    /// after that byte are omitted, so that they are never copied.
     durable: Vec<u8>,
     /// Unsynced writes, oldest first, as offset and data.
     pending: Vec<(usize, Vec<u8>)>,
@@ -94,10 +95,12 @@ fn lock(world: &Mutex<World>) -> MutexGuard<'_, World> {
 }
 
 impl World {
+    /// Counts one operation. Fails if the power is off or a fault is scheduled for this operation.
     fn operate(&mut self) -> io::Result<()> {
         if self.off {
             return Err(io::Error::other("the power is off"));
         }
+
         self.operations += 1;
         match self.fault {
             Some((at, fault)) if at == self.operations => match fault {
@@ -165,10 +168,12 @@ impl SimDisk {
             .iter()
             .map(|f| after_crash(f, how, &mut rng))
             .collect();
+
         let mut entries = world.durable_entries.clone();
         if how != Crash::Drop && rng.roll(2) == 0 {
             entries = world.entries.clone();
         }
+
         let durable_entries = entries.clone();
         let unreadable = world.unreadable.clone();
         let world = World {
@@ -235,6 +240,7 @@ fn after_crash(file: &FileState, how: Crash, rng: &mut Rng) -> FileState {
             at += n;
         }
     }
+
     let kept = match how {
         Crash::Drop => 0,
         Crash::Tear => rng.roll(sectors.len() + 1),
@@ -262,6 +268,7 @@ impl Disk for SimDisk {
         if world.entries.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
+
         let index = world.files.len();
         world.files.push(FileState {
             volatile: vec![0; size as usize],
@@ -320,6 +327,7 @@ impl DiskFile for SimFile {
         let data = parts.concat();
         let start = offset as usize;
         world.overwrite(self.index, start..start + data.len())?;
+
         let file = &mut world.files[self.index];
         file.volatile[start..start + data.len()].copy_from_slice(&data);
         file.extend_to(start + data.len());
@@ -339,6 +347,7 @@ impl DiskFile for SimFile {
         {
             return Err(unreadable());
         }
+
         let bytes = file.volatile.get(start..start + buffer.len());
         buffer.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
@@ -365,6 +374,7 @@ impl DiskFile for SimFile {
         for (at, data) in &file.pending {
             fresh[*at..at + data.len()].copy_from_slice(data);
         }
+
         let end = ((offset + length) as usize).min(fresh.len());
         let range = (offset as usize).min(end)..end;
         file.volatile[range.clone()].copy_from_slice(&fresh[range]);
@@ -374,6 +384,7 @@ impl DiskFile for SimFile {
         let mut world = lock(&self.world);
         let failing = world.fault == Some((world.operations + 1, Fault::IoError));
         let outcome = world.operate();
+
         let file = &mut world.files[self.index];
         match outcome {
             Ok(()) => {

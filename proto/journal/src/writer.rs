@@ -42,6 +42,7 @@ const WARN_EVERY: Duration = Duration::from_secs(1);
 /// Maximum number of queued appends, regardless of their size.
 const QUEUE_APPENDS: usize = 8192;
 
+/// A queued group of records, which are written to one segment and acknowledged together.
 pub(crate) struct Append {
     pub(crate) records: Vec<Record>,
     pub(crate) done: Completion,
@@ -95,11 +96,13 @@ impl Queue {
         if state.closed {
             return Err((append, AppendError::Closed));
         }
+
         // An empty queue accepts an append of any size, so the limit never rejects one permanently.
         let full = !state.appends.is_empty() && state.bytes + bytes > self.limit;
         if full || state.appends.len() >= QUEUE_APPENDS {
             return Err((append, AppendError::Busy));
         }
+
         state.bytes += bytes;
         state.appends.push_back(append);
         self.news.notify_one();
@@ -121,6 +124,7 @@ impl Queue {
                     .unwrap_or_else(PoisonError::into_inner);
                 continue;
             }
+
             let waited = self
                 .news
                 .wait_timeout(state, IDLE)
@@ -130,6 +134,7 @@ impl Queue {
                 return Some(Vec::new());
             }
         }
+
         let mut batch = Vec::new();
         let mut bytes = 0;
         while let Some(next) = state.appends.front() {
@@ -140,10 +145,12 @@ impl Queue {
             bytes += size;
             batch.extend(state.appends.pop_front());
         }
+
         state.bytes -= bytes;
         Some(batch)
     }
 
+    /// Rejects all future appends, and returns the queued appends for the caller to fail.
     fn fence(&self, why: &str) -> Vec<Append> {
         let mut state = self.lock();
         state.fenced = Some(why.to_string());
@@ -161,6 +168,7 @@ impl Queue {
     }
 }
 
+/// The state of the writer thread.
 pub(crate) struct Writer {
     segments: Arc<Segments>,
     queue: Arc<Queue>,
@@ -227,6 +235,7 @@ impl Writer {
                 self.mark();
                 continue;
             }
+
             // The appends that fit in the current segment share one sync. The rest continue in a new segment.
             let mut rest = VecDeque::from(batch);
             while !rest.is_empty() {
@@ -252,6 +261,7 @@ impl Writer {
                 }
             }
         }
+
         if self.unmarked {
             self.mark();
         }
@@ -267,6 +277,7 @@ impl Writer {
         let Some(tail) = &mut self.tail else {
             return Ok(());
         };
+
         let start = tail.offset;
         let mut runs = Runs::at(start);
         let mut offset = start;
@@ -279,6 +290,7 @@ impl Writer {
             let Some(append) = appends.pop_front() else {
                 break;
             };
+
             let mut positions = Vec::with_capacity(append.records.len());
             for record in &append.records {
                 let position = Position {
@@ -296,6 +308,7 @@ impl Writer {
             }
             taken.push((append.done, positions));
         }
+
         // The first write to a preallocated block makes the next sync commit the file system's own journal.
         // To avoid that cost, small batches write zeros ahead once every few hundred batches and then
         // overwrite them.
@@ -347,6 +360,7 @@ impl Writer {
         if tail.offset + record.size() + SEAL_SIZE > tail.size {
             return;
         }
+
         let mut parts = Vec::new();
         let position = Position {
             segment: tail.segment,
@@ -378,6 +392,7 @@ impl Writer {
         {
             return Ok(());
         }
+
         let number = self.tail.as_ref().map_or(0, |t| t.segment + 1);
         // An append of several records may exceed the usual segment size. It then gets a larger segment.
         let Limits {
@@ -394,6 +409,7 @@ impl Writer {
         if self.segments.bytes() + size > room {
             return Err(Stop::Full);
         }
+
         // Create the new segment before sealing the old one, so that the old one stays open if the disk is
         // full.
         let file =
@@ -412,9 +428,11 @@ impl Writer {
                     IoFault::Full => Stop::Full,
                     _ => Stop::Fence(error),
                 })?;
+
         if let Some(old) = &self.tail {
             seal(old, self.synced).map_err(Stop::Fence)?;
         }
+
         let segment = Segment {
             file: file.clone(),
             salt: Some(salt),
@@ -423,6 +441,7 @@ impl Writer {
         self.segments
             .publish(number, segment)
             .map_err(Stop::Fence)?;
+
         let size = size - SEGMENT_FOOTER;
         self.tail = Some(Tail {
             segment: number,
@@ -455,6 +474,7 @@ impl Writer {
             %why,
             "a journal write failed; the journal is fenced and accepts no more writes"
         );
+
         let queued = self.queue.fence(&why);
         for append in rest.into_iter().chain(queued) {
             (append.done)(Err(AppendError::Fenced(why.clone())));
@@ -468,6 +488,7 @@ fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
     if tail.offset == tail.size {
         return Ok(());
     }
+
     let mut parts = Vec::new();
     let position = Position {
         segment: tail.segment,
@@ -478,6 +499,7 @@ fn seal(tail: &Tail, synced: u64) -> io::Result<()> {
         ..Record::default()
     };
     encode(&record, position, (synced, tail.salt), &mut parts);
+
     tail.file.write_at(&parts, tail.offset)?;
     tail.file.sync_data()
 }
@@ -529,6 +551,7 @@ impl Runs {
     }
 }
 
+/// Appends the buffers of a record to `parts`: header, payload, payload checksum and padding.
 fn encode(
     record: &Record,
     position: Position,
@@ -545,6 +568,7 @@ fn encode(
     };
     parts.push(header.encode(&record.meta, salt).into());
     parts.extend(record.payload.iter().cloned());
+
     let crc = record.payload_crc.unwrap_or_else(|| {
         record
             .payload

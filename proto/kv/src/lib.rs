@@ -54,6 +54,7 @@ pub fn page<K: AsRef<[u8]>, V: AsRef<[u8]>, E>(
         if !key.as_ref().starts_with(prefix) {
             break;
         }
+
         let pair = (key.as_ref().to_vec(), value.as_ref().to_vec());
         taken += length(&pair);
         out.push(pair);
@@ -64,7 +65,8 @@ pub fn page<K: AsRef<[u8]>, V: AsRef<[u8]>, E>(
     Ok(out)
 }
 
-/// Size of a batch, counting keys and values, from which an engine may write it directly as a sorted table.
+/// Minimum size of a batch, counting keys and values, that an engine may write directly as a sorted
+/// table.
 pub const BULK_BYTES: usize = 8 << 20;
 
 /// Iterator over the pairs of a store, in key order.
@@ -103,8 +105,8 @@ pub trait Store: Send + Sync + 'static {
         after: Option<&[u8]>,
         bounds: (usize, usize),
     ) -> Result<Vec<Pair>, StoreError>;
-    /// Returns all pairs as they are now. The caller excludes writers during this call, but not while it iterates. The
-    /// default copies the pairs into memory.
+    /// Returns a point-in-time iterator over all pairs. The caller must exclude writers during this
+    /// call, but need not while iterating. The default implementation copies the pairs into memory.
     fn freeze_all(&self) -> Result<Pairs, StoreError> {
         Ok(Box::new(
             self.scan(b"", None, usize::MAX)?.into_iter().map(Ok),
@@ -135,7 +137,8 @@ pub trait Store: Send + Sync + 'static {
     fn distrust(&self) {}
     /// Clears the marker set by [`Self::distrust`], once the store is complete.
     fn trust(&self) {}
-    /// Returns the store's first error or panic, if any. After one, this process cannot use the store.
+    /// Returns the store's first error or panic, if any. After a failure, this process cannot use
+    /// the store.
     fn failed(&self) -> Option<StoreError> {
         None
     }

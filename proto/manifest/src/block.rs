@@ -70,6 +70,7 @@ impl Block {
             Self::Part(chunks) => (PART, [chunks, &[]]),
             Self::Root { parts, rest, .. } => (ROOT, [parts, rest]),
         };
+
         let mut out = MAGIC.to_vec();
         out.extend_from_slice(&[VERSION, kind, 0, 0, 0, 0, 0, 0]);
         if let Self::Root {
@@ -83,6 +84,7 @@ impl Block {
             out.extend_from_slice(&chunk_size.to_le_bytes());
             out.extend_from_slice(&(parts.len() as u32).to_le_bytes());
         }
+
         lists
             .iter()
             .flat_map(|l| l.iter())
@@ -96,6 +98,7 @@ impl Block {
         if head[..8] != *MAGIC || head[8] != VERSION || head[10..] != [0; 6] {
             return None;
         }
+
         match head[9] {
             PART => {
                 Some(Self::Part(ids(body)?)).filter(|_| body.len() == 32 * MAX_CHUNKS_PER_COMMIT)
@@ -105,10 +108,12 @@ impl Block {
                 let (size, numbers) = numbers.split_first_chunk::<8>()?;
                 let (chunk_size, parts) = numbers.split_first_chunk::<4>()?;
                 let parts = u32::from_le_bytes(parts.try_into().ok()?) as usize;
+
                 let mut parts_and_rest = ids(body)?;
                 if parts > MAX_PARTS || parts > parts_and_rest.len() {
                     return None;
                 }
+
                 let rest = parts_and_rest.split_off(parts);
                 let size = u64::from_le_bytes(*size);
                 let chunk_size = u32::from_le_bytes(*chunk_size);
@@ -150,6 +155,7 @@ impl Manifest {
         if !has_blocks(self.size(), self.chunk_size()) {
             return Vec::new();
         }
+
         let chunks = self.chunks();
         // The last chunk always goes into the root, just as it goes into the last commit of an upload.
         let full = chunks.len().saturating_sub(1) / MAX_CHUNKS_PER_COMMIT * MAX_CHUNKS_PER_COMMIT;
@@ -157,6 +163,7 @@ impl Manifest {
             .chunks(MAX_CHUNKS_PER_COMMIT)
             .map(|c| Block::Part(c.to_vec()).encode());
         let mut blocks: Vec<Vec<u8>> = parts.collect();
+
         let ids = blocks.iter().map(|b| ChunkId::of(b)).collect();
         blocks.extend(self.root_block(ids));
         blocks
@@ -187,6 +194,7 @@ impl Manifest {
         else {
             return Ok(None);
         };
+
         // The root is untrusted, so validate it before collecting any parts.
         check_chunk_size(*chunk_size)?;
         let expected = size.div_ceil(u64::from(*chunk_size));
@@ -199,6 +207,7 @@ impl Manifest {
                 found,
             });
         }
+
         let mut chunks = Vec::new();
         for id in parts {
             match part(id) {
@@ -257,13 +266,16 @@ mod tests {
                 .map(|b| (ChunkId::of(&b), b))
                 .collect();
             assert_eq!(stored.len(), blocks, "{count} chunks");
+
             for block in stored.values() {
                 assert!(may_be_block(block.len() as u32) && begins_block(block));
                 assert_eq!(Block::decode(block).unwrap().encode(), *block);
             }
+
             let root = Block::decode(&stored[manifest.block_ids().last().unwrap()]).unwrap();
             let found = Manifest::from_root(&root, |id| Block::decode(stored.get(id)?)).unwrap();
             assert_eq!(found, Some(manifest));
+
             let none = Manifest::from_root(&root, |_| None).unwrap();
             assert_eq!(none.is_some(), blocks == 1, "a part is missing");
         }
@@ -275,6 +287,7 @@ mod tests {
         let one = Manifest::new(1, DEFAULT_CHUNK_SIZE, vec![chunk]).unwrap();
         assert!(one.blocks().is_empty());
         assert_eq!(file_of_one_chunk(chunk, 1), Some(one.id()));
+
         assert!(!has_blocks(
             u64::from(DEFAULT_CHUNK_SIZE),
             DEFAULT_CHUNK_SIZE
@@ -298,6 +311,7 @@ mod tests {
         let chunks = vec![ChunkId([1; 32]), ChunkId([2; 32])];
         let manifest = Manifest::new(100_000, MIN_CHUNK_SIZE, chunks).unwrap();
         let blocks = manifest.blocks();
+
         let mut expected = b"WMALLMAN\x01\x02\0\0\0\0\0\0".to_vec();
         expected.extend_from_slice(&[0xa0, 0x86, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0]);
         expected.extend_from_slice(&[1; 32]);

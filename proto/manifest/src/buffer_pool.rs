@@ -25,6 +25,7 @@ pub(crate) fn buffer(length: usize) -> Vec<u8> {
         None => return vec![0; length],
     };
     drop(kept);
+
     buffer.resize(length, 0);
     buffer
 }
@@ -47,6 +48,7 @@ impl Drop for Lent {
         if !(MIN_POOLED_BYTES..=MAX_IDLE_BYTES).contains(&self.0.capacity()) {
             return;
         }
+
         let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
         kept.push(std::mem::take(&mut self.0));
         while kept.iter().map(Vec::capacity).sum::<usize>() > MAX_IDLE_BYTES {
@@ -64,6 +66,7 @@ mod tests {
         let lent: Vec<Bytes> = (0..40).map(|_| lend(vec![7; 1 << 20])).collect();
         let copy = lent[0].clone();
         drop(lent);
+
         let bytes = || {
             KEPT.lock()
                 .unwrap()

@@ -36,7 +36,8 @@ impl Chunker {
         }
     }
 
-    /// Returns the size of the buffers that the current chunk and `bytes` more need.
+    /// Returns the buffer memory in bytes that is needed to hold the current chunk and `bytes`
+    /// more.
     pub fn memory_after(&self, bytes: usize) -> usize {
         let length = self.buffer.len() + bytes;
         if length > self.chunk_size {
@@ -104,6 +105,7 @@ mod tests {
                 rest = &rest[n..];
                 chunks.extend(chunker.take_full());
             }
+
             let (last, total) = chunker.finish();
             prop_assert!(chunks.iter().all(|c| c.len() == size as usize));
             chunks.extend(last);

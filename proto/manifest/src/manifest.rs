@@ -35,6 +35,7 @@ impl Manifest {
                 found,
             });
         }
+
         let root = merkle_root(&chunks);
         Ok(Self {
             size,
@@ -124,6 +125,7 @@ mod tests {
             ChunkId::of(&[3; 10]),
         ];
         let three = Manifest::new(131_082, 65_536, chunks).unwrap();
+
         let ids = [empty.id(), one.id(), three.id()].map(|id| id.to_string());
         // Computed by an independent implementation, as described in docs/formats.md.
         assert_eq!(
@@ -163,6 +165,7 @@ mod tests {
         let b = Manifest::new(1, 131_072, chunks.clone()).unwrap();
         let c = Manifest::new(2, 65_536, chunks).unwrap();
         assert!(a.id() != b.id() && a.id() != c.id());
+
         assert_eq!(
             Manifest::verified(b.id(), 1, 65_536, a.chunks().to_vec()),
             Err(ManifestError::WrongFile {

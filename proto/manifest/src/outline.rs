@@ -61,6 +61,7 @@ impl Outline {
                 found,
             });
         }
+
         let mut roots: Vec<[u8; 32]> = parts.iter().map(|part| part.root).collect();
         if !rest.is_empty() {
             roots.push(merkle_root(&rest));
@@ -68,6 +69,7 @@ impl Outline {
         let root = MerkleTree::<NodeHasher>::from_leaves(&roots)
             .root()
             .unwrap_or_else(empty_root);
+
         match file_id(size, chunk_size, &root) {
             found if found == id => Ok(Self {
                 size,
@@ -137,6 +139,7 @@ mod tests {
             let size = (count as u64 * u64::from(MIN_CHUNK_SIZE)).saturating_sub(7);
             let manifest = Manifest::new(size, MIN_CHUNK_SIZE, chunks.clone()).unwrap();
             let blocks = manifest.block_ids();
+
             let full = full_parts(count as u64) as usize;
             let (in_parts, rest) = chunks.split_at(full * FULL);
             let sums = in_parts.chunks(FULL).zip(&blocks);
@@ -146,6 +149,7 @@ mod tests {
                     block: *block,
                 })
                 .collect();
+
             let outline =
                 Outline::verified(manifest.id(), size, MIN_CHUNK_SIZE, parts, rest.to_vec())
                     .unwrap();
@@ -175,6 +179,7 @@ mod tests {
             .id();
         let verified = |parts, rest| Outline::verified(id, size, MIN_CHUNK_SIZE, parts, rest);
         assert!(verified(vec![], chunks.clone()).is_ok());
+
         let part = PartSum {
             root: merkle_root(&chunks),
             block: chunks[0],
@@ -187,6 +192,7 @@ mod tests {
             verified(vec![], chunks[..2].to_vec()),
             Err(ManifestError::ChunkCount { .. })
         ));
+
         let turned = chunks.iter().rev().copied().collect();
         assert!(matches!(
             verified(vec![], turned),

@@ -27,6 +27,7 @@ impl PartHasher {
             self.ragged.clear();
             part = rest;
         }
+
         let (whole, ragged) = part.split_at(part.len() / STRIDE * STRIDE);
         self.hasher.update(whole);
         self.ragged.extend_from_slice(ragged);

@@ -120,11 +120,13 @@ impl InclusionProof {
             return Err(ProofError::Version(self.version));
         }
         check_chunk_size(self.chunk_size).map_err(|_| ProofError::ChunkSize(self.chunk_size))?;
+
         let index = self.index;
         let count = self.count();
         if index >= count {
             return Err(ProofError::Index { index, count });
         }
+
         // rs_merkle accepts a path with surplus hashes, so check the exact length.
         let expected = path_length(index, count);
         if self.path.len() != expected {
@@ -133,6 +135,7 @@ impl InclusionProof {
                 found: self.path.len(),
             });
         }
+
         let found = self
             .root()
             .map(|root| file_id(self.size, self.chunk_size, &root));
@@ -157,6 +160,7 @@ impl InclusionProof {
     /// [`ProofError::WrongBytes`] if `bytes` does not match the chunk.
     pub fn verify_bytes(&self, file: FileId, bytes: &[u8]) -> Result<(), ProofError> {
         self.verify(file)?;
+
         let expected = chunk_length(self.size, self.chunk_size, self.index);
         if bytes.len() as u64 != u64::from(expected) {
             return Err(ProofError::WrongLength {
@@ -164,6 +168,7 @@ impl InclusionProof {
                 found: bytes.len() as u64,
             });
         }
+
         match ChunkId::of(bytes) {
             found if found == self.chunk => Ok(()),
             found => Err(ProofError::WrongBytes {
@@ -214,6 +219,7 @@ mod hex_path {
                 "the Merkle path is longer than the maximum tree depth",
             ));
         }
+
         let hash =
             |t: &String| parse_hex(t).ok_or_else(|| D::Error::custom("expected 64 hex digits"));
         texts.iter().map(hash).collect()
@@ -256,6 +262,7 @@ mod tests {
                 proof.verify(m.id()),
                 Err(ProofError::PathLength { expected, found })
             );
+
             proof.path.truncate(expected - 1);
             let found = expected - 1;
             assert_eq!(
@@ -278,6 +285,7 @@ mod tests {
                 found: 65_535
             })
         ));
+
         let mut wrong = bytes;
         wrong[9] ^= 1;
         assert!(matches!(
@@ -299,6 +307,7 @@ mod tests {
                 _ if proof.path.is_empty() => proof.version += 1,
                 _ => { let i = at % proof.path.len(); proof.path[i][at % 32] ^= 1; }
             }
+
             if proof != m.prove((pick % n) as usize).unwrap() {
                 prop_assert!(proof.verify(m.id()).is_err());
             }

@@ -21,6 +21,7 @@ pub fn prove_slice(piece: &[u8], leaf: u32) -> Option<SliceProof> {
     if at >= piece.len().max(1) {
         return None;
     }
+
     let mut rest = piece;
     let mut offset = 0;
     let mut siblings = Vec::new();
@@ -36,6 +37,7 @@ pub fn prove_slice(piece: &[u8], leaf: u32) -> Option<SliceProof> {
             offset = middle;
         }
     }
+
     Some(SliceProof {
         bytes: rest.to_vec(),
         siblings,
@@ -53,6 +55,7 @@ pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProo
     if at >= length.max(1) {
         return false;
     }
+
     // The direction at each node follows from the length alone.
     let mut turns = Vec::new();
     while length > LEAF {
@@ -66,12 +69,14 @@ pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProo
             offset = offset + left;
         }
     }
+
     if proof.bytes.len() != length || proof.siblings.len() != turns.len() {
         return false;
     }
     if turns.is_empty() {
         return blake3::hash(&proof.bytes) == *digest;
     }
+
     let mut value = chaining_value(&proof.bytes, offset);
     for (depth, (goes_left, sibling)) in turns.iter().zip(&proof.siblings).enumerate().rev() {
         let (left, right) = if *goes_left {
@@ -111,6 +116,7 @@ mod tests {
             .into_iter()
             .flat_map(|n| [n - 1, n, n + 1])
             .chain([0, 1, 1023, 1024, 1025]);
+
         for length in lengths {
             let bytes = piece(length);
             let digest = *blake3::hash(&bytes).as_bytes();
@@ -125,9 +131,11 @@ mod tests {
                     "{length} {leaf}"
                 );
                 assert!(!verify_slice(&digest, length as u32, leaf + 1, &proof));
+
                 let mut other = digest;
                 other[31] ^= 1;
                 assert!(!verify_slice(&other, length as u32, leaf, &proof));
+
                 let mut wrong = proof.clone();
                 if let Some(byte) = wrong.bytes.last_mut() {
                     *byte ^= 1;
@@ -136,6 +144,7 @@ mod tests {
                         "{length} {leaf}"
                     );
                 }
+
                 for i in 0..proof.siblings.len() {
                     let mut wrong = proof.clone();
                     wrong.siblings[i][0] ^= 1;

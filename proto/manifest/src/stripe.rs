@@ -52,6 +52,7 @@ impl Stripe {
         let mut pieces: Vec<Bytes> = (0..self.data)
             .map(|i| piece_of(parts, i * each, each))
             .collect();
+
         let mut parity: Vec<Vec<u8>> = (0..self.parity)
             .map(|_| buffer_pool::buffer(each))
             .collect();
@@ -98,6 +99,7 @@ impl Stripe {
         if pieces[..self.data].iter().any(Option::is_none) {
             self.code.restore_data(&mut pieces)?;
         }
+
         let data = pieces
             .into_iter()
             .take(self.data)
@@ -107,7 +109,8 @@ impl Stripe {
         Ok(clipped(data, length as usize))
     }
 
-    /// Decodes a chunk from shards of which one may be wrong, by leaving out each in turn. Internal and unstable.
+    /// Decodes a chunk even if one shard is corrupt, by omitting each shard in turn until the
+    /// result hashes to `chunk`. Internal and unstable.
     #[doc(hidden)]
     pub fn join_verified(
         &self,
@@ -115,6 +118,7 @@ impl Stripe {
         chunk: ChunkId,
         length: u32,
     ) -> Option<Vec<Bytes>> {
+        // The first index is past the end, so the first attempt omits no shard.
         (0..=pieces.len()).rev().find_map(|left_out| {
             let mut pieces = pieces.to_vec();
             pieces.get_mut(left_out).map(Option::take);
@@ -141,6 +145,7 @@ impl Stripe {
         } else {
             self.code.restore_all(&mut pieces)
         }?;
+
         let none = || StripeError::Code(format!("slot {slot} is out of range"));
         pieces
             .into_iter()
@@ -161,6 +166,7 @@ impl Stripe {
         pieces
             .iter_mut()
             .for_each(|piece| *piece = piece.take().filter(|p| p.len() == each));
+
         let good = pieces.iter().flatten().count();
         let needed = self.data;
         if good < needed {
@@ -185,6 +191,7 @@ fn piece_of(parts: &[Bytes], start: usize, length: usize) -> Bytes {
         if from >= to {
             continue;
         }
+
         if to - from == length {
             return part.slice(from - begin..to - begin);
         }
@@ -193,6 +200,7 @@ fn piece_of(parts: &[Bytes], start: usize, length: usize) -> Bytes {
         }
         copied.extend_from_slice(&part[from - begin..to - begin]);
     }
+
     copied.resize(length, 0);
     copied.into()
 }
@@ -281,6 +289,7 @@ mod tests {
         let stripe = stripe("rs:4+2");
         let chunk = sample(100_003);
         let pieces = stripe.cut(&[Bytes::from(chunk.clone())]).unwrap();
+
         for lost in 0u8..64 {
             let kept = |i: usize| (lost & 1 << i == 0).then(|| pieces[i].to_vec());
             let kept: Vec<Option<Vec<u8>>> = (0..6).map(kept).collect();
@@ -290,6 +299,7 @@ mod tests {
                 assert_eq!(joined, Err(StripeError::TooFew { good, needed: 4 }));
                 continue;
             }
+
             assert_eq!(flat(joined.unwrap()), chunk);
             for slot in (0..6).filter(|i| lost & 1 << i != 0) {
                 assert_eq!(
@@ -313,6 +323,7 @@ mod tests {
                 .map(|piece| piece.to_vec())
                 .collect::<Vec<_>>()
         };
+
         let first = cut(0);
         assert_ne!(cut(1)[4..], first[4..]);
         assert_eq!(cut(0), first);
@@ -331,6 +342,7 @@ mod tests {
             stripe.join(short, 10),
             Err(StripeError::TooFew { good: 1, needed: 2 })
         );
+
         assert!(matches!(
             Stripe::new("3x".parse().unwrap()),
             Err(StripeError::NoStripe(_))
@@ -352,10 +364,12 @@ mod tests {
             let parts = [Bytes::copy_from_slice(&chunk[..cut]), Bytes::copy_from_slice(&chunk[cut..])];
             let pieces = stripe.cut(&parts).unwrap();
             prop_assert!(pieces.iter().all(|p| p.len() as u32 == scheme.piece_length(length as u32)));
+
             let mut slots: Vec<usize> = (0..scheme.width()).collect();
             slots.sort_by_key(|&s| (order ^ s as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
             let mut kept = vec![None; scheme.width()];
             slots[..usize::from(data)].iter().for_each(|&s| kept[s] = Some(pieces[s].to_vec()));
+
             prop_assert_eq!(flat(stripe.join(kept.clone(), length as u32).unwrap()), chunk);
             let last = slots[scheme.width() - 1];
             prop_assert_eq!(&stripe.rebuild(kept, length as u32, last).unwrap(), &pieces[last]);
@@ -372,12 +386,14 @@ mod tests {
             .unwrap();
         let mut pieces: Vec<_> = cut.iter().map(|piece| Some(piece.to_vec())).collect();
         (pieces[0], pieces[2]) = (None, pieces[3].clone());
+
         let join = |pieces: &[_]| {
             Stripe::new(scheme)
                 .unwrap()
                 .join_verified(pieces, ChunkId::of(&bytes), 201)
         };
         assert_eq!(join(&pieces).unwrap().concat(), bytes);
+
         pieces[5] = None;
         assert_eq!(join(&pieces), None);
     }

@@ -45,6 +45,7 @@ fn fill(mut file: &File, bytes: u64) -> io::Result<()> {
     if reserved(&file.metadata()?) == bytes {
         return Ok(());
     }
+
     const BLOCK: usize = 1 << 16;
     for offset in (0..bytes).step_by(BLOCK) {
         file.write_all(
@@ -67,6 +68,7 @@ impl Ballast {
             low,
             there,
         };
+
         ballast.relieve();
         ballast.restore();
         ballast
@@ -89,6 +91,7 @@ impl Ballast {
         {
             return;
         }
+
         let made = File::create(self.folder.join(FILE)).and_then(|file| {
             // Ignore the error: `fill` checks whether the space was reserved.
             let _ = fallocate(&file, FallocateFlags::empty(), 0, self.bytes);
@@ -120,6 +123,7 @@ impl Ballast {
         if !std::mem::take(&mut *there) {
             return false;
         }
+
         tracing::warn!(
             name: "the_file_system_is_full_the_ballast_is_given_up_so_that_room_can_be_made",
             folder = %self.folder.display(),
@@ -146,6 +150,7 @@ mod tests {
         };
         let file = sparse();
         assert_eq!(held_in(folder.path()), 0);
+
         fill(&file, BYTES).unwrap();
         assert_eq!(held_in(folder.path()), BYTES);
         let content = fs::read(&path).unwrap();
@@ -168,11 +173,14 @@ mod tests {
         let ballast = Ballast::new(path.clone(), 1 << 20, 0);
         assert_eq!(held_in(&path), 1 << 20);
         drop(ballast);
+
         let ballast = Ballast::new(path.clone(), 1 << 20, 0);
         assert!(ballast.drop_it(), "the file of before is this one's");
         assert!(held_in(&path) == 0 && !ballast.drop_it());
+
         ballast.restore();
         assert_eq!(held_in(&path), 1 << 20);
+
         // Restart with free space far below the threshold.
         let ballast = Ballast::new(path.clone(), 1 << 20, u64::MAX / 8);
         assert!(held_in(&path) == 0 && ballast.relieve());

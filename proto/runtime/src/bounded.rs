@@ -91,10 +91,12 @@ impl Bounded {
                 oldest.cancel();
             }
         }
+
         let stream = match &mut self.tls {
             Some(tls) => tls.accept(stream, caller.certificate.clone()),
             None => Stream::Plain(stream),
         };
+
         let open = Arc::new(CancellationToken::new());
         self.open.push_back(Arc::downgrade(&open));
         let over = Box::pin((*open).clone().cancelled_owned());
@@ -143,6 +145,8 @@ impl axum::serve::Listener for Bounded {
 }
 
 impl Connection {
+    /// Fails if the connection has expired or been evicted. Otherwise registers the task to be
+    /// woken by either event.
     fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         let over = self.over.as_mut().poll(context).is_ready()
             || self.late.as_mut().poll(context).is_ready();
@@ -197,12 +201,14 @@ mod tests {
             .await
             .unwrap();
         let address = bounded.local_addr().unwrap().address;
+
         let mut clients = Vec::new();
         let mut served = Vec::new();
         for _ in 0..3 {
             clients.push(TcpStream::connect(address).await.unwrap());
             served.push(bounded.accept().await.0);
         }
+
         assert_eq!(
             served[0].read_u8().await.unwrap_err().kind(),
             io::ErrorKind::TimedOut
@@ -211,12 +217,14 @@ mod tests {
             clients[i].write_u8(7).await.unwrap();
             assert_eq!(served[i].read_u8().await.unwrap(), 7);
         }
+
         // A closed connection frees its slot, so nothing is evicted.
         served.remove(1);
         clients.push(TcpStream::connect(address).await.unwrap());
         let (mut last, _) = bounded.accept().await;
         clients[2].write_u8(8).await.unwrap();
         assert_eq!(served[1].read_u8().await.unwrap(), 8);
+
         bounded.life = Duration::ZERO;
         clients[3].write_u8(9).await.unwrap();
         assert_eq!(last.read_u8().await.unwrap(), 9);

@@ -61,8 +61,10 @@ pub fn command(folder: &Path, line: &str, limit: Duration) -> Result<String, Con
         }
         _ => error.into(),
     })?;
+
     stream.set_read_timeout(Some(limit))?;
     stream.write_all(format!("{line}\n").as_bytes())?;
+
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
     match answer.split_once(' ') {
@@ -84,6 +86,7 @@ impl Control {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
         }
+
         let listener = UnixListener::bind(&path)?;
         std::fs::set_permissions(&path, Permissions::from_mode(0o600))?;
         Ok(Self(listener))
@@ -94,6 +97,7 @@ impl Control {
         let places = Arc::new(Semaphore::new(MAX_CONCURRENT_COMMANDS));
         let answer = Arc::new(answer);
         let mut answering = tokio::task::JoinSet::new();
+
         loop {
             let Ok(place) = places.clone().acquire_owned().await else {
                 return;
@@ -110,6 +114,7 @@ impl Control {
                     continue;
                 }
             };
+
             while answering.try_join_next().is_some() {}
             let answer = answer.clone();
             answering.spawn_boxed(async move {
@@ -148,6 +153,7 @@ mod tests {
             ask("x").await.unwrap(),
             Err(ControlError::NotRunning(_))
         ));
+
         for _ in 0..2 {
             let control = Control::bind(&folder).unwrap();
             let serving = tokio::spawn(control.serve(|line| {
@@ -159,10 +165,12 @@ mod tests {
                     }
                 })
             }));
+
             assert_eq!(ask("go").await.unwrap().unwrap(), "done");
             assert!(
                 matches!(ask("stop").await.unwrap(), Err(ControlError::Refused(why)) if why == "no stop")
             );
+
             serving.abort();
             let _ = serving.await;
             assert!(matches!(

@@ -22,6 +22,7 @@ pub fn raise_limit() -> u64 {
             "cannot raise the limit on open files"
         );
     }
+
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 

@@ -42,9 +42,11 @@ impl FolderLock {
             .truncate(false)
             .open(path)
             .map_err(failed)?;
+
         if !file.try_lock_exclusive().map_err(failed)? {
             return Err(FolderError::Locked(folder.display().to_string()));
         }
+
         file.set_len(0)
             .and_then(|()| writeln!(file, "{}", std::process::id()))
             .map_err(failed)?;
@@ -66,12 +68,14 @@ impl Drop for FolderLock {
 /// write replaces it. `mode` gives the permissions of the new file.
 pub fn write_durably(folder: &Path, name: &str, bytes: &[u8], mode: u32) -> std::io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt;
+
     let temporary = folder.join(format!("{name}.new"));
     // A file left by an earlier attempt may have different permissions.
     match std::fs::remove_file(&temporary) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
+
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -79,6 +83,7 @@ pub fn write_durably(folder: &Path, name: &str, bytes: &[u8], mode: u32) -> std:
         .open(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
+
     std::fs::rename(temporary, folder.join(name))?;
     File::open(folder)?.sync_all()
 }
@@ -102,6 +107,7 @@ mod tests {
             FolderLock::acquire(folder.path()),
             Err(FolderError::Locked(_))
         ));
+
         let _copy_of_a_child = first.0.try_clone().unwrap();
         drop(first);
         FolderLock::acquire(folder.path()).unwrap();
@@ -112,6 +118,7 @@ mod tests {
         use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("note.new"), "half of somethi").unwrap();
+
         for text in ["one", "two"] {
             write_durably(folder.path(), "note", text.as_bytes(), 0o600).unwrap();
             assert_eq!(
@@ -119,6 +126,7 @@ mod tests {
                 text
             );
         }
+
         let mode = std::fs::metadata(folder.path().join("note"))
             .unwrap()
             .permissions()
@@ -137,6 +145,7 @@ mod tests {
         std::fs::write(one.join("file"), b"x").unwrap();
         assert!(exchange(&one, &other).is_err());
         assert!(one.join("file").exists());
+
         std::fs::create_dir(&other).unwrap();
         exchange(&one, &other).unwrap();
         assert!(one.exists() && !one.join("file").exists() && other.join("file").exists());

@@ -25,6 +25,7 @@ pub fn check<'a>(
                 "`{key}` is {address}, which this machine cannot bind: {error}"
             ));
         }
+
         let collides = |other: &SocketAddr| {
             let overlaps = other.ip() == address.ip() || is_wildcard || other.ip().is_unspecified();
             overlaps
@@ -38,6 +39,7 @@ pub fn check<'a>(
                 address.port()
             ));
         }
+
         seen.push((key, address));
     }
     Ok(())

@@ -84,6 +84,7 @@ pub fn offer<T: Serialize + DeserializeOwned>(
         take(&value)?;
         Table::try_from(&value).map_err(|error| error.to_string())
     };
+
     let mut sections = sections();
     sections.retain(|known| known.name != name);
     let first = file.clone();
@@ -105,6 +106,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
             "a value must not exceed {MAX_VALUE_BYTES} bytes"
         )));
     }
+
     let mut sections = sections();
     let Some(section) = sections.iter_mut().find(|section| section.has(key)) else {
         let known: Vec<String> = sections.iter().flat_map(Section::full_keys).collect();
@@ -116,6 +118,7 @@ pub fn change(key: &str, value: &str, by: &str) -> Result<(), RpcError> {
             ),
         ));
     };
+
     let inner = key.rsplit('.').next().unwrap_or_default().to_string();
     section
         .set([(inner, typed(value))])
@@ -131,10 +134,12 @@ pub(crate) fn apply_reloaded_file(file: &Table) {
             continue;
         };
         section.file = new.clone();
+
         let changed: Vec<&str> = section.unlike(new).collect();
         if changed.is_empty() {
             continue;
         }
+
         let values = changed
             .iter()
             .filter_map(|key| Some((key.to_string(), new.get(*key)?.clone())));
@@ -177,6 +182,7 @@ pub(crate) fn changed_setting_lines() -> String {
         let reloaded = section
             .unlike(&section.first)
             .filter(|key| !by_hand.contains(key));
+
         let value = |key: &str| {
             section
                 .counts
@@ -190,6 +196,7 @@ pub(crate) fn changed_setting_lines() -> String {
             .chain(by_hand.iter().map(|key| line(key, BY_HAND)))
             .collect()
     };
+
     sections().iter().map(of).collect()
 }
 
@@ -236,6 +243,7 @@ mod tests {
             },
         );
         assert_eq!(changed(), 0);
+
         change("sample.depth", "7", "admin a").unwrap();
         change("sample.name", "b c", "admin a").unwrap();
         assert_eq!(

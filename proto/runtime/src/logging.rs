@@ -74,12 +74,14 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
         .or_else(|_| EnvFilter::try_new(&config.filter))
         .unwrap_or_else(|_| EnvFilter::new("info"));
     let (filter, handle) = reload::Layer::new(filter);
+
     let json = JsonLines {
         role: role.to_string(),
         node: name.to_string(),
     };
     let json = (config.format == LogFormat::Json).then_some(json);
     let filter = filter.and(Repeats::new(json.clone()));
+
     let lines = fmt::layer()
         .with_writer(KeptLog::new())
         .with_ansi(std::io::stderr().is_terminal());
@@ -87,6 +89,7 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
         None => lines.boxed(),
         Some(json) => lines.event_format(json).boxed(),
     };
+
     let spans = wmall_traces::layer(name, traces);
     let started = registry()
         .with(lines.with_filter(filter))
@@ -95,6 +98,7 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
     if started.is_ok() {
         // Cannot fail: `try_init` succeeds only once.
         let _ = FILTER.set(handle);
+
         // The environment variable overrides the file, and an operator's runtime change overrides both.
         let file = config.filter.clone();
         let over = std::env::var(VARIABLE).ok();
@@ -107,6 +111,7 @@ fn start(config: &LogConfig, traces: Option<&TracesConfig>, role: &str, name: &s
                 _ => set_filter(&new.filter),
             },
         );
+
         if let Some(traces) = traces {
             live::offer(
                 "traces",

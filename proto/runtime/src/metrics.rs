@@ -45,6 +45,7 @@ impl Metrics {
         build
             .with_label_values(&[role, env!("CARGO_PKG_VERSION")])
             .set(1);
+
         let Release {
             oldest_level,
             newest_level,
@@ -59,8 +60,10 @@ impl Metrics {
         )?;
         set(&levels.with_label_values(&["oldest"]), oldest_level.into());
         set(&levels.with_label_values(&["newest"]), newest_level.into());
+
         metrics.add(timed_disk::NAME, timed_disk::times())?;
         metrics.add(timed_disk::ERRORS, timed_disk::errors())?;
+
         let process = ProcessCollector::for_self();
         let added = metrics.registry.register(Box::new(process));
         added.map_err(|source| MetricsError {
@@ -211,12 +214,14 @@ impl Metrics {
             &["call", "outcome"],
         );
         let total = self.add(name, total)?;
+
         let seconds = self.times(
             "wmall_call_seconds",
             "Time from request to response.",
             "call",
             kinds,
         )?;
+
         for kind in kinds {
             total.with_label_values(&[kind, "ok"]);
             total.with_label_values(&[kind, "error"]);

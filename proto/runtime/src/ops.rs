@@ -64,6 +64,7 @@ impl OpsConfig {
             .map(Tls::new)
             .transpose()
             .map_err(|why| format!("`ops.tls`: {why}"))?;
+
         let Some(token) = &self.token else {
             return Ok(());
         };
@@ -142,6 +143,7 @@ impl Telemetry {
             .gathering
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+
         let more = self.ops.refresh().map(Metrics::gather);
         let all: Vec<_> = self
             .metrics
@@ -185,7 +187,8 @@ async fn serve(
     Ok(())
 }
 
-/// Not `async`, so that the HTTP server is compiled once here, instead of in each node's crate.
+/// Spawns the HTTP server. This function is not `async`, so that the server is compiled once here,
+/// instead of in each node's crate.
 fn spawn_server(
     listener: Bounded,
     token: Option<PathBuf>,
@@ -201,6 +204,7 @@ fn spawn_server(
         .route("/livez", get(|| async { "live\n" }))
         .route("/readyz", get(readyz))
         .with_state(telemetry);
+
     wmall_tasks::spawn(async move {
         let stop = async move { shutdown.requested().await };
         if let Err(error) = axum::serve(listener, app)
@@ -226,9 +230,11 @@ async fn admit(
         let shown = shown
             .and_then(|value| value.strip_prefix("Bearer "))
             .map(str::trim);
+
         let known = crate::text::decode(&tokio::fs::read(path).await.unwrap_or_default())
             .unwrap_or_default();
         let known = known.lines().next().unwrap_or_default().trim();
+
         // Compare hashes, so that timing does not reveal how much of a token is correct.
         let hash = |text: &str| xxhash_rust::xxh3::xxh3_128(text.as_bytes());
         if known.is_empty() || shown.map(hash) != Some(hash(known)) {
@@ -239,6 +245,7 @@ async fn admit(
                 .into_response();
         }
     }
+
     next.run(request).await
 }
 
@@ -268,6 +275,7 @@ async fn healthz(State(telemetry): State<Arc<Telemetry>>, RawQuery(query): RawQu
                 .into_response(),
         };
     }
+
     match telemetry.ops.readiness() {
         Readiness::Ready => "ok\n".into_response(),
         Readiness::Degraded(why) => format!("degraded: {why}\n").into_response(),

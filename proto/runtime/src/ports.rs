@@ -35,15 +35,18 @@ struct PortBlock {
 static KEPT: Mutex<Vec<PortBlock>> = Mutex::new(Vec::new());
 
 impl PortBlock {
-    /// Reserves block `number`. Returns `None` if another process holds it or, unless `rest` is zero, if it
-    /// was reserved within the last `rest` or one of its ports is in use.
+    /// Reserves block `number`. Returns `None` if another process holds the block. Unless `rest` is
+    /// zero, also returns `None` if the block was reserved less than `rest` ago or one of its ports
+    /// is in use.
     fn keep(number: u16, rest: Duration) -> Option<Self> {
         let path = std::env::temp_dir().join(format!("wmall-ports-{number}"));
         let used = std::fs::metadata(&path).and_then(|meta| meta.modified());
         if used.is_ok_and(|used| used.elapsed().is_ok_and(|since| since < rest)) {
             return None;
         }
-        // Another user's file can be locked read-only. If there can be no lock file, proceed without a lock.
+
+        // Another user's file can be locked read-only. If the file cannot be opened at all, proceed
+        // without a lock.
         let made = File::options()
             .create(true)
             .truncate(false)
@@ -56,11 +59,13 @@ impl PortBlock {
         ) {
             return None;
         }
+
         let next = FIRST + number * PORTS_PER_BLOCK;
         let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
         if !rest.is_zero() && !(next..next + PORTS_PER_BLOCK).all(is_free) {
             return None;
         }
+
         if let Some(file) = &lock {
             // This fails on another user's file, which then keeps the time of that user's reservation.
             let _ = file.set_modified(SystemTime::now());
@@ -79,6 +84,7 @@ impl PortBlock {
         let first = (std::process::id() % u32::from(PORT_BLOCKS)) as u16;
         let all = (0..PORT_BLOCKS).map(|n| (first + n * 101) % PORT_BLOCKS);
         let all = all.filter(|number| kept.iter().all(|place| place.number != *number));
+
         let any = |rest| all.clone().find_map(|number| Self::keep(number, rest));
         any(BLOCK_COOLDOWN)
             .or_else(|| any(Duration::ZERO))
@@ -93,6 +99,7 @@ fn next() -> io::Result<u16> {
         let place = PortBlock::find(&kept)?;
         kept.push(place);
     }
+
     let place = kept.last_mut().ok_or(io::ErrorKind::AddrInUse)?;
     place.next += 1;
     Ok(place.next - 1)

@@ -32,8 +32,10 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
                     continue;
                 }
             };
+
             live::apply_reloaded_file(&new);
             let new = flat(&new);
+
             // A live setting keeps its value if its section is deleted.
             let is_applied =
                 |key: &String| live::is_live(key) && new.iter().any(|(known, _)| known == key);
@@ -47,6 +49,7 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
                     "this setting has changed, but takes effect only after a restart"
                 );
             }
+
             taken = new;
         }
     });

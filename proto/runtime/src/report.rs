@@ -20,6 +20,7 @@ use crate::ops::Telemetry;
 const MAX_LOG_BYTES: usize = 256 << 10;
 
 static SETTINGS: OnceLock<String> = OnceLock::new();
+/// The most recent log lines, oldest first, and their total size in bytes.
 static LOG: Mutex<(VecDeque<String>, usize)> = Mutex::new((VecDeque::new(), 0));
 
 /// Records the settings that this process started with, for later reports.
@@ -65,6 +66,7 @@ fn threads() -> String {
         let name = read("comm");
         let stat = read("stat");
         let place = read("wchan");
+
         // The thread name before these fields may contain spaces.
         let rest: Vec<&str> = stat
             .rsplit(')')
@@ -78,6 +80,7 @@ fn threads() -> String {
         } else {
             &place
         };
+
         lines += &format!("{}: {state}, {place}, {user} + {system}\n", name.trim());
     }
     lines
@@ -126,6 +129,7 @@ impl Write for KeptLog {
             kept.1 = kept.1.saturating_sub(oldest.len());
         }
         drop(kept);
+
         let mut stderr = io::stderr().lock();
         if *TO_JOURNAL {
             stderr.write_all(self.priority())?;
@@ -160,11 +164,13 @@ mod tests {
             .name("a b) c".into())
             .spawn(std::thread::park)
             .unwrap();
+
         let is_there = || threads().contains("a b) c: S, ");
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
         while !is_there() {
             assert!(std::time::Instant::now() < deadline, "{}", threads());
         }
+
         waits.thread().unpark();
         waits.join().unwrap();
     }
@@ -177,6 +183,7 @@ mod tests {
                 .write_all(format!("{number}{line}").as_bytes())
                 .unwrap();
         }
+
         let log = log();
         assert!(log.len() <= MAX_LOG_BYTES && log.contains("\n8x") && !log.contains("\n4x"));
     }

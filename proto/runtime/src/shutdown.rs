@@ -49,6 +49,7 @@ impl Shutdown {
     pub fn on_signals(&self) -> std::io::Result<()> {
         let mut term = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
+
         let token = self.clone();
         wmall_tasks::spawn(async move {
             tokio::select! {

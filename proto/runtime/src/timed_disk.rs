@@ -103,6 +103,7 @@ impl TimedDisk {
                 sync: of("sync"),
             }
         });
+
         Self {
             disk: Arc::new(disk),
             times,
@@ -220,10 +221,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let disk = TimedDisk::new(RealDisk::open(folder.path()).unwrap(), "timed");
         let file = disk.create("log", 4096).unwrap();
+
         file.write_at(&[Bytes::from_static(b"one"), Bytes::from_static(b"two")], 8)
             .unwrap();
         file.sync_data().unwrap();
         assert_eq!(disk.open("log").unwrap().read_vec(8, 6).unwrap(), b"onetwo");
+
         let count = |operation| {
             times()
                 .unwrap()
@@ -231,6 +234,7 @@ mod tests {
                 .get_sample_count()
         };
         assert_eq!(["read", "write", "sync"].map(count), [1, 1, 1]);
+
         let failed = |operation| {
             errors()
                 .unwrap()

@@ -42,12 +42,14 @@ impl TlsFiles {
     fn acceptor(&self) -> Result<(TlsAcceptor, Vec<u8>), String> {
         let at = |path: &Path, why: &dyn std::fmt::Display| format!("{}: {why}", path.display());
         let pem = |path: &Path| crate::text::read_trimmed(path).map_err(|e| at(path, &e));
+
         let certificates: Result<Vec<_>, _> =
             CertificateDer::pem_slice_iter(pem(&self.certificate)?.as_bytes()).collect();
         let certificates =
             certificates.map_err(|_| at(&self.certificate, &"no certificate in PEM format"))?;
         let key = PrivateKeyDer::from_pem_slice(pem(&self.key)?.as_bytes());
         let key = key.map_err(|_| at(&self.key, &"no private key in PEM format"))?;
+
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let server = rustls::ServerConfig::builder_with_provider(provider.clone());
         let server = server
@@ -69,6 +71,7 @@ impl TlsFiles {
                 server.with_client_cert_verifier(verifier)
             }
         };
+
         let own = certificates
             .first()
             .map(|own| own.to_vec())
@@ -80,6 +83,7 @@ impl TlsFiles {
             server.session_storage = Arc::new(NoServerSessionStorage {});
             server.send_tls13_tickets = 0;
         }
+
         Ok((TlsAcceptor::from(Arc::new(server)), own))
     }
 }
@@ -87,6 +91,7 @@ impl TlsFiles {
 /// A TLS acceptor that reloads its certificate when the files change.
 pub struct Tls {
     files: TlsFiles,
+    /// Modification times of the certificate and key files at the last attempt to load them.
     read_at: [Option<SystemTime>; 2],
     acceptor: TlsAcceptor,
     certificate: Vec<u8>,
@@ -171,6 +176,7 @@ trait Open: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Open for T {}
 
 impl Stream {
+    /// Completes a pending TLS handshake, and returns the stream once it is usable.
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Open>>> {
         if let Self::Handshake(accept, shown) = self {
             let stream = ready!(Pin::new(&mut **accept).poll(cx))?;
@@ -180,6 +186,7 @@ impl Stream {
             }
             *self = Self::Tls(Box::new(stream));
         }
+
         Poll::Ready(match self {
             Self::Plain(stream) => Ok(Pin::new(stream)),
             Self::Tls(stream) => Ok(Pin::new(&mut **stream)),

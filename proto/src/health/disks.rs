@@ -36,6 +36,7 @@ pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
         .filter(|delay| *delay > 0)
         .collect();
     delays.sort_unstable();
+
     let median = delays
         .get(delays.len().saturating_sub(1) / 2)
         .copied()
@@ -43,6 +44,7 @@ pub(super) fn slow_disks(status: &ClusterStatus) -> Option<String> {
     let others = median
         .saturating_mul(SLOW_DISK_TIMES)
         .max(SLOW_DISK_FLOOR_MS);
+
     disks(status, "slow disks", |node, disk| {
         let ms = disk.delay_ms;
         match ms {

@@ -35,9 +35,9 @@ pub struct GatewayReport {
 pub struct GatewayStatus {
     /// Name of the gateway.
     pub name: NodeName,
-    /// Milliseconds since its last report, or since the leader's election.
+    /// Milliseconds since the gateway's last report, or since the leader's election.
     pub silent_ms: u64,
-    /// Its last report to this leader.
+    /// The gateway's last report to this leader.
     pub report: Option<GatewayReport>,
 }
 
@@ -92,6 +92,7 @@ impl GatewayTraffic {
         });
         let [requests, failed, throttled, received, sent] =
             figures.unwrap_or_else(|| ["-"; 5].map(String::from));
+
         [
             self.name.to_string(),
             if self.is_down { "down" } else { "up" }.into(),
@@ -111,6 +112,7 @@ pub struct GatewayCheck {
     /// The condition that should hold.
     pub promise: &'static str,
     advice: &'static str,
+    /// Runs the check. Returns a description of the problem, or `None` if the check passes.
     broken: fn(&GatewayStatus) -> Option<String>,
 }
 
@@ -145,6 +147,7 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
             if report.https == Some(Validity::default()) {
                 return Some("cannot load its new HTTPS certificate, and would not restart".into());
             }
+
             [
                 ("a cluster", Some(report.identity)),
                 ("an HTTPS", report.https),
@@ -197,6 +200,7 @@ pub fn gateway_health(gateways: &[GatewayStatus]) -> Vec<Finding> {
             muted: false,
         })
     };
+
     GATEWAY_CHECKS.iter().filter_map(finding).collect()
 }
 
@@ -217,6 +221,7 @@ mod tests {
                 .map(|finding| finding.code)
                 .collect::<Vec<_>>()
         };
+
         let fresh = Validity {
             left_ms: 25,
             total_ms: 100,
@@ -231,14 +236,17 @@ mod tests {
             https: Some(fresh),
         };
         assert!(codes(DOWN_AFTER_MS, Some(good.clone())).is_empty() && codes(0, None).is_empty());
+
         let failing = Some(GatewayReport { failed: 1, ..good });
         assert_eq!(codes(0, failing.clone()), ["GATEWAY_FAILING"]);
+
         let invalid = GatewayReport {
             https: Some(Validity::default()),
             ..GatewayReport::default()
         };
         assert_eq!(codes(0, Some(invalid)), ["GATEWAY_CERTIFICATE"]);
         assert_eq!(codes(DOWN_AFTER_MS + 1, failing), ["GATEWAYS_DOWN"]);
+
         assert_eq!(
             codes(
                 0,

@@ -18,6 +18,7 @@ pub fn heard(
         .filter(|m| m.silent_ms <= MEMBER_SILENT_MS);
     let members =
         members.filter_map(|m| Some((m.name.as_str(), m.release.as_ref(), m.facts.as_ref()?)));
+
     let nodes = status.nodes.iter().filter(|n| n.state == NodeState::Up);
     let nodes =
         nodes.filter_map(|n| Some((n.name.as_str(), n.release.as_ref(), n.facts.as_ref()?)));
@@ -33,6 +34,7 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
         known = known.min(release.newest_level);
         processes = processes + 1;
     }
+
     if releases.len() > 1 {
         let processes = |count: u64| if count == 1 { "process" } else { "processes" };
         let each = releases
@@ -41,6 +43,7 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
         let each: Vec<String> = each.collect();
         return Some(format!("mixed releases are running: {}", each.join(", ")));
     }
+
     let waits = processes > 0 && status.feature_level > 0 && known > status.feature_level;
     waits.then(|| {
         format!(
@@ -68,6 +71,7 @@ pub(super) fn buffers_small(status: &ClusterStatus) -> Option<String> {
         text.parse::<Address>()
             .is_ok_and(|address| !is_local(&address))
     };
+
     let members = status
         .members
         .iter()
@@ -76,6 +80,7 @@ pub(super) fn buffers_small(status: &ClusterStatus) -> Option<String> {
         .nodes
         .iter()
         .filter(|n| small(&n.facts) && !is_local(&n.address));
+
     let named: Vec<&str> = members
         .map(|m| m.name.as_str())
         .chain(nodes.map(|n| n.name.as_str()))

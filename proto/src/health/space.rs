@@ -5,7 +5,8 @@ use crate::capacity::{CapacityLevel, CapacityReport, Loss};
 use crate::status::{ClusterStatus, DiskStatus, NodeState, NodeStatus};
 use crate::volume::{VolumeUse, mebibytes};
 
-/// Not in the table, because its length is part of the type of [`super::CODES`]. Internal and unstable.
+/// The check that every pool has enough nodes. It is kept out of `TABLE`, because the table's
+/// length is part of the type of [`super::CODES`]. Internal and unstable.
 pub const TOO_FEW_NODES: Promise = Promise {
     code: "TOO_FEW_NODES",
     severity: Severity::Error,
@@ -53,6 +54,7 @@ pub(super) fn capacity_after_loss(status: &ClusterStatus) -> Option<String> {
         .as_ref()
         .filter(|loss| FULL.contains(&loss.ratio_ppm));
     let is_full = status.capacity.ratio_ppm >= FULL.start;
+
     let told = |loss: &Loss| {
         format!(
             "losing {} would stop writes: cluster fullness (completeness ratio) would be {:.2}",
@@ -103,6 +105,7 @@ pub(super) fn layout_waiting(status: &ClusterStatus) -> Option<String> {
                 .iter()
                 .map(|zone| format!("{} requests zone {zone}", node.name)),
         );
+
         let disks = node.disks.iter().filter_map(|disk| {
             let weight = disk.waiting_weight?;
             Some(format!(
@@ -112,5 +115,6 @@ pub(super) fn layout_waiting(status: &ClusterStatus) -> Option<String> {
         });
         waiting.extend(disks);
     }
+
     (!waiting.is_empty()).then(|| format!("layout changes await approval: {}", waiting.join("; ")))
 }

@@ -501,6 +501,7 @@ fn writes_refused(status: &ClusterStatus) -> Option<String> {
         )
     };
     let pools: Vec<String> = status.writes.refusing.iter().map(of).collect();
+
     let told = || {
         format!(
             "writes fail in {}: too few disks are writable",
@@ -518,6 +519,7 @@ fn writes_fenced(status: &ClusterStatus) -> Option<String> {
             span(ms)
         ));
     }
+
     disks(
         status,
         "disks that reject every upload because their upload fence is ahead of the cluster clock",
@@ -546,6 +548,7 @@ fn nodes_unreachable(status: &ClusterStatus) -> Option<String> {
             n.name, n.address, n.failed_calls
         )
     };
+
     let nodes: Vec<String> = status.nodes.iter().filter(is_cut_off).map(of).collect();
     (!nodes.is_empty()).then(|| {
         format!(
@@ -568,10 +571,12 @@ fn nodes_cloned(status: &ClusterStatus) -> Option<String> {
             c.name, c.address
         ),
     };
+
     let clones: Vec<String> = status.clones.iter().map(of).collect();
     (!clones.is_empty()).then(|| clones.join("; "))
 }
 
+/// Describes the cluster's fullness if `at` accepts its capacity level.
 fn fullness(status: &ClusterStatus, at: impl Fn(CapacityLevel) -> bool) -> Option<String> {
     let capacity = &status.capacity;
     // A leader of an earlier release reports too few nodes as the level `Danger`.
@@ -610,6 +615,7 @@ fn clock_skew(status: &ClusterStatus) -> Option<String> {
     let mut clocks: Vec<String> = off
         .map(|c| format!("{} by {}", c.name, signed(c.off_ms)))
         .collect();
+
     if status.clock_behind_ms > UPLOAD_SKEW_MS {
         let behind = span(status.clock_behind_ms);
         clocks.push(format!(
@@ -622,5 +628,6 @@ fn clock_skew(status: &ClusterStatus) -> Option<String> {
             "the cluster clock by +{ahead} (it is paused until the nodes' clocks catch up)"
         ));
     }
+
     (!clocks.is_empty()).then(|| format!("clocks are off: {}", clocks.join("; ")))
 }

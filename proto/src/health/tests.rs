@@ -18,6 +18,7 @@ const FACTS: ProcessFacts = ProcessFacts {
     changed_settings: 0,
 };
 
+/// Returns a status that passes every check, with many values right at their thresholds.
 fn fine() -> ClusterStatus {
     ClusterStatus {
         cluster: "c".into(),
@@ -99,6 +100,7 @@ fn node(name: &str, port: u16) -> NodeStatus {
         fenced_before_ms: NOW,
         scrub_late_ms: 0,
     };
+
     NodeStatus {
         name: name.parse().unwrap(),
         zone: "z".parse().unwrap(),
@@ -437,6 +439,7 @@ fn each_check_reports_its_finding() {
     for (code, breaks, what) in BROKEN {
         let mut status = fine();
         assert_eq!(health(&status), [], "a healthy cluster");
+
         breaks(&mut status);
         let row = TABLE.iter().find(|row| row.code == *code).unwrap();
         let severity = row.severity;
@@ -450,6 +453,7 @@ fn each_check_reports_its_finding() {
         };
         assert_eq!(health(&status), [expected]);
     }
+
     for code in CODES {
         assert!(
             BROKEN.iter().any(|(of, _, _)| *of == code),
@@ -473,6 +477,7 @@ fn disk_is_slow_relative_to_the_median() {
             .map(|finding| finding.what)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(
         told(&mut status, [150, 30, 20]),
         [""; 0],
@@ -506,11 +511,13 @@ fn unknown_or_stale_values_raise_no_findings() {
     status.nodes[0].disks[0].writable = false;
     status.nodes[0].disks[0].delay_ms = 90_000;
     assert_eq!(health(&status), []);
+
     status.nodes[0].silent_ms = Some(9000);
     status.nodes[0].state = NodeState::Down;
     status.nodes[0].failed_calls = 9;
     let codes = |status: &ClusterStatus| health(status).iter().map(|f| f.code).collect::<Vec<_>>();
     assert_eq!(codes(&status), ["NODES_DOWN"]);
+
     status.members[1].backup = None;
     status.members[1].behind = None;
     status.writes.waiting_ms = Some(WRITES_WAIT_MS);
@@ -526,6 +533,7 @@ fn the_worst_comes_first_and_what_is_muted_last() {
             breaks(&mut all);
         }
     }
+
     let found = health(&all);
     let rank = |f: &Finding| std::cmp::Reverse(f.severity);
     assert!(
@@ -533,6 +541,7 @@ fn the_worst_comes_first_and_what_is_muted_last() {
         "{found:?}"
     );
     assert_eq!(worst(&found), Some(Severity::Error));
+
     let errors = found.iter().filter(|f| f.severity == Severity::Error);
     all.mutes = errors
         .map(|f| Mute {
@@ -574,6 +583,7 @@ fn markdown() -> String {
             row.known_by
         )
     };
+
     let head = "| code | severity | check | how a failure is detected |\n|---|---|---|---|\n";
     head.to_string() + &TABLE.iter().map(row).collect::<String>()
 }
@@ -586,6 +596,7 @@ fn the_documentation_has_the_table_as_it_is() {
         told.contains(&table),
         "docs/health.md is to have this table:\n\n{table}"
     );
+
     for bound in [
         ("MEMBER_SILENT_MS", MEMBER_SILENT_MS),
         ("MEMBER_BEHIND", MEMBER_BEHIND),
@@ -603,6 +614,7 @@ fn the_documentation_has_the_table_as_it_is() {
             "docs/health.md is to have this line: {line}"
         );
     }
+
     let codes: std::collections::BTreeSet<_> = CODES.into_iter().collect();
     assert_eq!(codes.len(), CODES.len(), "a code is a row of its own");
 }

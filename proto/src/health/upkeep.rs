@@ -21,13 +21,14 @@ pub struct MirrorReport {
 /// A mirror that has reported to this cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MirrorStatus {
-    /// The bucket of this cluster that it reads or writes.
+    /// The bucket of this cluster that the mirror reads or writes.
     pub bucket: BucketName,
-    /// Its source and destination.
+    /// Name of the mirror, which gives its source and destination.
     pub name: String,
     /// See [`MirrorReport::max_lag_ms`].
     pub max_lag_ms: u64,
-    /// When its last complete pass began, or else when it first reported, in milliseconds since the Unix epoch.
+    /// Start of the mirror's last complete pass, or else the time of its first report, in
+    /// milliseconds since the Unix epoch.
     pub current_at_ms: u64,
 }
 
@@ -50,7 +51,7 @@ impl Upkeep {
         self.now_ms.saturating_sub(mirror.current_at_ms)
     }
 
-    /// Leaves out the reasons of stalled moves, which name objects.
+    /// Redacts the reasons for stalled moves, because they contain object names.
     #[must_use]
     pub fn for_viewers(mut self) -> Self {
         self.stalled
@@ -70,6 +71,7 @@ impl Upkeep {
                 muted: false,
             })
         };
+
         let stalled = self
             .stalled
             .iter()

@@ -33,12 +33,14 @@ pub(super) fn convert(key: &str, value: Value) -> Result<(&str, Value), String> 
     let Some((old, new, unit)) = RENAMED.iter().find(|(old, ..)| *old == key) else {
         return Ok((key, value));
     };
+
     let number = value
         .as_integer()
         .and_then(|number| u64::try_from(number).ok());
     let number = number.ok_or_else(|| {
         format!("`{old}` must be a whole number, not {value}; to give a unit, use `{new}`")
     })?;
+
     let duration = show_ms(number.saturating_mul(*unit));
     warn(format!(
         "`{old}` is deprecated; write `{new} = \"{duration}\"`"
@@ -58,10 +60,12 @@ pub(super) fn update(file: &mut Table) -> Result<bool, String> {
             ),
             _ => (Some(&mut *file), *old, *new),
         };
+
         let Some(table) = table else { continue };
         let Some(value) = table.remove(old_name) else {
             continue;
         };
+
         if table
             .insert(new_name.into(), convert(old, value)?.1)
             .is_some()

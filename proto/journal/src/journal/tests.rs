@@ -62,6 +62,7 @@ fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
     let Ok((journal, _)) = reopen(disk) else {
         return Vec::new();
     };
+
     for n in 0..24u32 {
         let records = vec![
             record(2 * n, (n as usize * 97) % 900),
@@ -80,6 +81,7 @@ fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
             });
         }
     }
+
     drop(journal);
     Arc::try_unwrap(acknowledged).unwrap().into_inner().unwrap()
 }
@@ -88,6 +90,7 @@ fn history(disk: Arc<dyn Disk>) -> Vec<u32> {
 fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
     let acknowledged = history(disk.clone());
     assert_eq!(acknowledged, (0..48).collect::<Vec<_>>());
+
     let mut payloads = Vec::new();
     let mut places = Vec::new();
     let journal = Journal::open(disk, options(), |found| {
@@ -101,6 +104,7 @@ fn appends_survive_a_clean_stop(disk: Arc<dyn Disk>) {
         acknowledged
     );
     assert!(journal.segments().len() > 2, "the history spans segments");
+
     for ((n, length), (position, offset)) in payloads.into_iter().zip(places) {
         let mut bytes = vec![0; length as usize];
         journal.read(position.segment, offset, &mut bytes).unwrap();
@@ -150,12 +154,14 @@ fn the_simulated_disk_conforms() {
 fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
     let whole = SimDisk::new();
     history(Arc::new(whole.clone()));
+
     // Batching depends on timing, so the number of operations varies. Go well past the usual count.
     for at in 1..=whole.operations() + 8 {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
             disk.fail_at(at, Fault::PowerCut);
             let acknowledged = history(Arc::new(disk.clone()));
+
             let after = disk.crash(how, at);
             let (journal, seen) = reopen(Arc::new(after.clone())).unwrap_or_else(|e| {
                 panic!("power cut at {at}, {how:?}: {e}");
@@ -166,6 +172,7 @@ fn a_power_cut_at_any_operation_loses_nothing_acknowledged() {
                 seen.len() >= acknowledged.len(),
                 "cut at {at}, {how:?}: {acknowledged:?}"
             );
+
             // Recovery is idempotent, and the journal accepts appends afterwards.
             journal
                 .append_and_wait(vec![record(seen.len() as u32, 8)])
@@ -182,11 +189,13 @@ fn an_io_error_fences_and_is_never_retried() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 8)]).unwrap();
+
     disk.fail_at(disk.operations() + 2, Fault::IoError); // the sync of the next batch
     assert!(matches!(
         journal.append_and_wait(vec![record(1, 8)]),
         Err(AppendError::Fenced(_))
     ));
+
     let before = disk.operations();
     assert!(matches!(
         journal.append_and_wait(vec![record(2, 8)]),
@@ -205,11 +214,13 @@ fn a_full_disk_refuses_and_recovers() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
+
     disk.fail_at(disk.operations() + 1, Fault::Full); // the creation of the next segment
     assert_eq!(
         journal.append_and_wait(vec![record(1, 3000)]),
         Err(AppendError::Full)
     );
+
     journal.append_and_wait(vec![record(1, 3000)]).unwrap();
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
@@ -222,6 +233,7 @@ fn fd_exhaustion_returns_busy_without_fencing() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     journal.append_and_wait(vec![record(0, 3000)]).unwrap();
+
     disk.fail_at(disk.operations() + 1, Fault::NoFiles); // the creation of the next segment
     assert_eq!(
         journal.append_and_wait(vec![record(1, 3000)]),
@@ -229,11 +241,13 @@ fn fd_exhaustion_returns_busy_without_fencing() {
     );
     assert_eq!(journal.fenced(), None);
     journal.append_and_wait(vec![record(1, 3000)]).unwrap();
+
     disk.fail_at(disk.operations() + 4, Fault::NoFiles); // the sync of the third segment's headers
     assert!(matches!(
         journal.append_and_wait(vec![record(2, 3000)]),
         Err(AppendError::Fenced(_))
     ));
+
     drop(journal);
     assert_eq!(reopen(Arc::new(disk)).unwrap().1, [0, 1]);
 }
@@ -246,6 +260,7 @@ fn segments_stay_within_their_bound() {
         ..options()
     };
     let journal = Journal::open(Arc::new(disk), small, |_| Ok(())).unwrap();
+
     let appended = (0..5)
         .take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok())
         .count();
@@ -265,6 +280,7 @@ fn rot_before_acknowledged_records_is_an_error_and_not_a_tail() {
         .map(|n| journal.append_and_wait(vec![record(n, 100)]).unwrap()[0])
         .collect();
     drop(journal);
+
     for (victim, &place) in at.iter().enumerate().take(3) {
         for byte in [0, 20, 33, 60] {
             let rotten = disk.crash(Crash::Drop, 0);
@@ -283,13 +299,16 @@ fn rot_before_acknowledged_records_is_an_error_and_not_a_tail() {
 fn replayed_records_survive_a_later_power_cut() {
     let whole = SimDisk::new();
     history(Arc::new(whole.clone()));
+
     for at in 1..=whole.operations() + 8 {
         let disk = SimDisk::new();
         disk.fail_at(at, Fault::PowerCut);
         history(Arc::new(disk.clone()));
+
         let after = disk.killed();
         let (journal, seen) = reopen(Arc::new(after.clone())).unwrap();
         drop(journal);
+
         let later = after.crash(Crash::Drop, at);
         let (_, again) = reopen(Arc::new(later)).unwrap();
         assert_eq!(again, seen, "killed at {at}");
@@ -302,11 +321,13 @@ fn replayed_records_survive_a_later_power_cut() {
 fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
     let whole = SimDisk::new();
     history(Arc::new(whole.clone()));
+
     let mut lost = 0;
     for at in 1..=whole.operations() + 8 {
         let disk = SimDisk::new();
         disk.fail_at(at, Fault::IoError);
         let acknowledged = history(Arc::new(disk.clone()));
+
         let after = disk.killed();
         let (journal, seen) =
             reopen(Arc::new(after.clone())).unwrap_or_else(|e| panic!("error at {at}: {e}"));
@@ -315,6 +336,7 @@ fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
             "error at {at}: {acknowledged:?} of {seen:?}"
         );
         lost += 48 - seen.len();
+
         // Append another record, then cut the power.
         let next = seen.len() as u32;
         journal.append_and_wait(vec![record(next, 8)]).unwrap();
@@ -323,6 +345,7 @@ fn what_a_failed_sync_did_not_write_is_not_believed_after_a_restart() {
         let expected: Vec<u32> = seen.iter().copied().chain([next]).collect();
         assert_eq!(again, expected, "error at {at}: believed and gone");
     }
+
     assert!(lost > 0, "no error was met");
 }
 
@@ -336,6 +359,7 @@ fn rot_can_be_passed_over_record_by_record() {
         .collect();
     assert_eq!(journal.segments().len(), 3);
     drop(journal);
+
     for (victim, place) in at.iter().enumerate().take(11) {
         for byte in [0, 20, 33, 300] {
             let rotten = disk.crash(Crash::Drop, 0);
@@ -343,6 +367,7 @@ fn rot_can_be_passed_over_record_by_record() {
                 &format!("{:010}.seg", place.segment),
                 place.offset as usize + byte,
             );
+
             let mut seen = Vec::new();
             let mut payloads = Vec::new();
             let mut gaps = 0;
@@ -369,6 +394,7 @@ fn rot_can_be_passed_over_record_by_record() {
                 },
             )
             .unwrap();
+
             let context = format!("record {victim}, byte {byte}: {seen:?}");
             let others: Vec<u32> = (0..12).filter(|n| *n != victim as u32).collect();
             let last_segment = place.segment == 2;
@@ -393,6 +419,7 @@ fn sync_marker_exposes_corruption_in_the_last_batch() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let at = journal.append_and_wait(vec![record(0, 100)]).unwrap()[0];
+
     let before = disk.operations();
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
     while disk.operations() == before {
@@ -400,12 +427,14 @@ fn sync_marker_exposes_corruption_in_the_last_batch() {
         std::thread::yield_now();
     }
     drop(journal);
+
     let rotten = disk.killed();
     rotten.flip("0000000000.seg", at.offset as usize + 60);
     assert!(matches!(
         reopen(Arc::new(rotten)),
         Err(OpenError::Corrupt { .. })
     ));
+
     // The marker is not replayed, and records after it are.
     let (journal, seen) = reopen(Arc::new(disk.clone())).unwrap();
     assert_eq!(seen, [0]);
@@ -421,14 +450,17 @@ fn lost_sync_marker_is_a_torn_tail_not_corruption() {
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
     let first = journal.append_and_wait(vec![record(0, 100)]).unwrap()[0];
+
     let before = disk.operations();
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
     while disk.operations() == before {
         assert!(std::time::Instant::now() < deadline, "no mark is written");
         std::thread::yield_now();
     }
+
     let second = journal.append_and_wait(vec![record(1, 100)]).unwrap()[0];
     drop(journal);
+
     // Simulate a crash before the second batch's sync, in which the sector with the marker was lost.
     let after = disk.crash(Crash::Drop, 0);
     let mark = first.offset + record(0, 100).size();
@@ -437,6 +469,7 @@ fn lost_sync_marker_is_a_torn_tail_not_corruption() {
     let file = after.open("0000000000.seg").unwrap();
     file.write_at(&[gap.into()], mark).unwrap();
     file.sync_all().unwrap();
+
     assert_eq!(reopen(Arc::new(after)).unwrap().1, [0]);
 }
 
@@ -444,6 +477,7 @@ fn lost_sync_marker_is_a_torn_tail_not_corruption() {
 fn a_foreign_or_missing_segment_is_refused() {
     let disk = SimDisk::new();
     history(Arc::new(disk.clone()));
+
     let foreign = Options {
         identity: [6; 16],
         ..options()
@@ -452,6 +486,7 @@ fn a_foreign_or_missing_segment_is_refused() {
         Journal::open(Arc::new(disk.clone()), foreign, |_| Ok(())),
         Err(OpenError::WrongIdentity { segment: 0 })
     ));
+
     disk.remove("0000000001.seg").unwrap();
     assert!(matches!(
         reopen(Arc::new(disk)),
@@ -472,10 +507,12 @@ fn replay_starts_where_it_is_told_and_retired_segments_are_gone() {
         Ok(())
     })
     .unwrap();
+
     let from = places[30];
     journal.retire_below(from.segment).unwrap();
     assert_eq!(journal.segments()[0], from.segment);
     drop(journal);
+
     let mut seen = Vec::new();
     let at = Options {
         replay_from: Some(from),
@@ -497,10 +534,12 @@ fn history_with_retirement(disk: Arc<dyn Disk>) -> (Vec<u32>, Vec<u64>) {
     let Ok((journal, _)) = reopen(disk) else {
         return (acknowledged, retired);
     };
+
     for n in 0..14u32 {
         if journal.append_and_wait(vec![record(n, 1500)]).is_ok() {
             acknowledged.push(n);
         }
+
         // Each segment holds two records.
         let gone = match n {
             6 => 1,
@@ -520,12 +559,14 @@ fn a_power_cut_while_segments_are_retired_loses_nothing_else() {
     let whole = SimDisk::new();
     let (all, gone) = history_with_retirement(Arc::new(whole.clone()));
     assert_eq!((all.len(), gone), (14, vec![1, 3, 0]));
+
     let in_retired = |n: u32| [0, 1, 3].contains(&(n / 2));
     for at in 1..=whole.operations() {
         for how in [Crash::Drop, Crash::Tear, Crash::Reorder] {
             let disk = SimDisk::new();
             disk.fail_at(at, Fault::PowerCut);
             let (acknowledged, retired) = history_with_retirement(Arc::new(disk.clone()));
+
             let after = disk.crash(how, at);
             let (journal, seen) = reopen(Arc::new(after.clone()))
                 .unwrap_or_else(|e| panic!("power cut at {at}, {how:?}: {e}"));
@@ -541,6 +582,7 @@ fn a_power_cut_while_segments_are_retired_loses_nothing_else() {
                     "cut at {at}, {how:?}: {segment} is back"
                 );
             }
+
             journal.append_and_wait(vec![record(99, 8)]).unwrap();
             drop(journal);
             let (_, again) = reopen(Arc::new(after)).unwrap();
@@ -553,12 +595,14 @@ fn a_power_cut_while_segments_are_retired_loses_nothing_else() {
 fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
     let disk = SimDisk::new();
     history_with_retirement(Arc::new(disk.clone()));
+
     let rotten = disk.crash(Crash::Drop, 0);
     rotten.flip("retired", 20);
     assert!(matches!(
         reopen(Arc::new(rotten)),
         Err(OpenError::Retired(_))
     ));
+
     for gone in [2, 4] {
         let holed = disk.crash(Crash::Drop, 0);
         holed.remove(&format!("{gone:010}.seg")).unwrap();
@@ -567,6 +611,7 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
             matches!(opened, Err(OpenError::Corrupt { position: Position { segment, .. }, .. }) if segment == gone)
         );
     }
+
     let small = Options {
         max_bytes: 3 * SEGMENT,
         reserve_bytes: SEGMENT,
@@ -577,16 +622,19 @@ fn a_gap_that_was_not_retired_is_damage_and_the_reserve_is_for_maintenance() {
         .take_while(|&n| journal.append_and_wait(vec![record(n, 3000)]).is_ok())
         .count();
     assert_eq!(appended, 2);
+
     let (sender, receiver) = std::sync::mpsc::channel();
     journal.append_maintenance(vec![record(7, 3000)], move |outcome| {
         let _ = sender.send(outcome.is_ok());
     });
     assert!(receiver.recv().unwrap());
+
     // The free space left in the reserve segment is also kept for maintenance.
     assert!(matches!(
         journal.append_and_wait(vec![record(8, 10)]),
         Err(AppendError::Full)
     ));
+
     let mut seen = Vec::new();
     journal
         .scan(
@@ -615,6 +663,7 @@ fn a_list_of_retired_segments_without_segments_is_damage_and_no_empty_journal() 
         disk.remove(name).unwrap();
     }
     assert_eq!(disk.list().unwrap(), ["retired"]);
+
     for _ in 0..2 {
         let missing = |e: &OpenError| matches!(e, OpenError::Corrupt { position, .. } if position.segment == 2);
         assert!(reopen(Arc::new(disk.clone())).is_err_and(|e| missing(&e)));
@@ -631,6 +680,7 @@ fn limits_are_errors() {
         journal.append_and_wait(vec![large]),
         Err(AppendError::TooLarge(_))
     ));
+
     let meta = Record {
         meta: vec![0; MAX_META + 1],
         ..Record::default()
@@ -653,6 +703,7 @@ proptest! {
         let file = disk.open("0000000000.seg").unwrap();
         file.write_at(&[junk.into()], at as u64).unwrap();
         file.sync_all().unwrap();
+
         if let Ok((_, seen)) = reopen(Arc::new(disk)) {
             prop_assert_eq!(seen, (0..48).collect::<Vec<_>>());
         }
@@ -683,6 +734,7 @@ fn what_is_cold_is_written_like_anything_else() {
             record(n + 1, 5 * n as usize),
         ]
     };
+
     let mut seen = Vec::new();
     let journal = open(&mut seen);
     let mut places = Vec::new();
@@ -690,6 +742,7 @@ fn what_is_cold_is_written_like_anything_else() {
         places.push(journal.append_and_wait(records(n)).unwrap());
     }
     drop(journal);
+
     let journal = open(&mut seen);
     assert_eq!(seen, (0..60).collect::<Vec<_>>());
     for (n, places) in (0..60).step_by(2).zip(places) {

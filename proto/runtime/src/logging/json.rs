@@ -38,13 +38,17 @@ pub struct LogLine {
     values: Map<String, Value>,
 }
 
-/// Returns the `name:` of a logging statement, or derives the code from its text if it has no name. Give a
-/// statement its present code as its name before rewording it.
+/// Returns the event code of a logging statement: its `name:`, or else a code derived from its
+/// text.
+///
+/// Before rewording an unnamed statement, set `name:` to its current code, so that the code stays
+/// stable.
 fn code_of(name: &str, text: &str) -> String {
     // The names that `tracing` generates contain a space.
     if !name.contains(' ') {
         return name.into();
     }
+
     let words = text
         .split(|c: char| !c.is_ascii_alphanumeric())
         .filter(|word| !word.is_empty());
@@ -72,10 +76,12 @@ impl JsonLines {
         let mut time = String::new();
         // Writing to a `String` cannot fail.
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
+
         let text = values
             .remove("message")
             .and_then(|text| text.as_str().map(String::from));
         let text = text.unwrap_or_default();
+
         let line = LogLine {
             time,
             level: of.level().to_string(),
@@ -104,6 +110,7 @@ where
     ) -> fmt::Result {
         let mut values = Values(Map::new());
         event.record(&mut values);
+
         let request = context.event_scope().and_then(RequestTag::in_scope);
         let task = context.event_scope().and_then(Task::in_scope);
         for (name, value) in task.iter().flat_map(Task::values) {
@@ -112,6 +119,7 @@ where
                 .entry(*name)
                 .or_insert_with(|| value.as_str().into());
         }
+
         writeln!(
             writer,
             "{}",

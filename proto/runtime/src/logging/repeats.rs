@@ -55,10 +55,12 @@ impl CallSite {
         } else {
             self.since + PAUSE * pauses as u32
         };
+
         if self.left == 0 {
             self.held_back += 1;
             return None;
         }
+
         self.left -= 1;
         Some(std::mem::take(&mut self.held_back))
     }
@@ -102,6 +104,7 @@ impl Repeats {
                 )
             }
         };
+
         let _ = writeln!(std::io::stderr(), "{line}");
     }
 }
@@ -121,6 +124,7 @@ impl<S> Filter<S> for Repeats {
         if *of.level() > Level::INFO {
             return true;
         }
+
         let now = Instant::now();
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         let admitted = places
@@ -128,6 +132,7 @@ impl<S> Filter<S> for Repeats {
             .or_insert_with(|| CallSite::new(now))
             .admit(now);
         drop(places);
+
         if let Some(held_back) = admitted.filter(|held_back| *held_back > 0) {
             self.say(held_back, of);
         }
@@ -145,6 +150,7 @@ mod tests {
         let at = |ms| begun + Duration::from_millis(ms);
         let mut place = CallSite::new(begun);
         let mut written = Vec::new();
+
         // Ten lines per second, for five seconds.
         for n in 0..50 {
             written.extend(place.admit(at(n * 100)).map(|held_back| (n, held_back)));
@@ -152,6 +158,7 @@ mod tests {
         let burst = (0..10).map(|n| (n, 0));
         let later = [(10, 0), (20, 9), (30, 9), (40, 9)];
         assert_eq!(written, burst.chain(later).collect::<Vec<_>>());
+
         // After an idle period the full burst is available again, and the suppressed lines are reported.
         assert_eq!(place.admit(at(60_000)), Some(9));
         assert_eq!(

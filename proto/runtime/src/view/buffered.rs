@@ -40,6 +40,7 @@ const LONG: Bounds = Bounds {
     round: Duration::from_secs(60),
 };
 
+/// The changes that are buffered in memory.
 #[derive(Default)]
 struct Tables {
     active: Changes,
@@ -62,6 +63,7 @@ impl Tables {
                 .sum();
             return;
         }
+
         for (key, value) in changes {
             let of_key = key.len();
             self.bytes += of_key + bytes(&value);
@@ -73,6 +75,7 @@ impl Tables {
     }
 }
 
+/// Whether the flush thread has been asked to stop, or a flush has failed.
 #[derive(Default)]
 struct Signal {
     closed: bool,
@@ -115,6 +118,7 @@ impl<S: OnDisk> Shared<S> {
         if let Some(error) = self.signal().failed.clone() {
             return Err(error);
         }
+
         let frozen = {
             let mut tables = self.write();
             tables.frozen_bytes = std::mem::take(&mut tables.bytes);
@@ -126,11 +130,13 @@ impl<S: OnDisk> Shared<S> {
         } else {
             self.below.apply(&frozen)
         };
+
         // After a failure the frozen changes stay readable; the owner stops at its next write.
         if outcome.is_ok() {
             let mut tables = self.write();
             (tables.frozen, tables.frozen_bytes) = Default::default();
         }
+
         self.signal().failed = outcome.clone().err();
         self.changed.notify_all();
         outcome
@@ -147,6 +153,7 @@ impl<S: OnDisk> Shared<S> {
                     .wait_timeout_while(signal, self.bounds.round, idle);
                 waited.unwrap_or_else(PoisonError::into_inner).0.closed
             };
+
             if self.drain().is_err() || closed {
                 return;
             }
@@ -175,6 +182,7 @@ impl<S: OnDisk> Buffered<S> {
             changed: Condvar::new(),
             writing: Mutex::default(),
         });
+
         let worker = shared.clone();
         let thread = std::thread::Builder::new()
             .name("view".into())
@@ -193,11 +201,13 @@ impl<S: OnDisk> Buffered<S> {
             if let Some(error) = &signal.failed {
                 return Err(error.clone());
             }
+
             let tables = self.shared.read();
             if tables.bytes + tables.frozen_bytes < self.shared.bounds.most {
                 return Ok(());
             }
             drop(tables);
+
             let waited = self.shared.changed.wait_timeout(signal, POLL_INTERVAL);
             drop(waited.unwrap_or_else(PoisonError::into_inner));
             if self.thread.is_none() {
@@ -225,8 +235,8 @@ impl<S: OnDisk> Store for Buffered<S> {
         after: Option<&[u8]>,
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
-        // The engine may be syncing, and writers must not wait for that. Its first page is therefore read without the
-        // lock, and is valid unless a batch has moved meanwhile.
+        // Read the engine's first page without the lock, so that writers do not wait while the
+        // engine syncs. The page is valid only if `frozen` has not been replaced meanwhile.
         let pages = || Pages::new(&self.shared.below, prefix, after, (limit, bytes));
         let moving = Arc::downgrade(&self.shared.read().frozen);
         let mut stored = pages();
@@ -245,6 +255,7 @@ impl<S: OnDisk> Store for Buffered<S> {
         let range = wmall_kv::range_of(prefix, after);
         let mut active = tables.active.range::<Vec<u8>, _>(range.clone()).peekable();
         let mut frozen = tables.frozen.range::<Vec<u8>, _>(range).peekable();
+
         let mut out = Vec::new();
         let mut taken = 0;
         while out.len() < limit && taken < bytes {
@@ -260,6 +271,7 @@ impl<S: OnDisk> Store for Buffered<S> {
             if !key.starts_with(prefix) {
                 break;
             }
+
             let newest = active.next_if(|(k, _)| **k == key).map(|(_, v)| v.clone());
             let newer = frozen.next_if(|(k, _)| **k == key).map(|(_, v)| v.clone());
             let oldest = stored.next_if(&key);
@@ -269,6 +281,7 @@ impl<S: OnDisk> Store for Buffered<S> {
                 out.push(pair);
             }
         }
+
         Ok(out)
     }
 
@@ -278,10 +291,12 @@ impl<S: OnDisk> Store for Buffered<S> {
 
     fn apply_owned(&self, changes: Changes) -> Result<(), StoreError> {
         self.wait_for_buffer_space()?;
+
         let mut tables = self.shared.write();
         tables.add(changes);
         let enough = tables.bytes >= self.shared.bounds.enough;
         drop(tables);
+
         if enough {
             // Taking the lock prevents a lost wakeup: the thread has seen the new bytes or is already
             // waiting.
@@ -350,6 +365,7 @@ impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError> {
         // Flush most of the buffer first, without blocking readers.
         self.shared.drain()?;
+
         let _one = self
             .shared
             .writing
@@ -358,6 +374,7 @@ impl<S: OnDisk + Freeze> Freeze for Buffered<S> {
         if let Some(error) = self.shared.signal().failed.clone() {
             return Err(error);
         }
+
         // Hold the lock throughout, so that no write lands between the final flush and the snapshot.
         let mut tables = self.shared.write();
         self.shared.below.apply(&tables.active)?;
@@ -374,6 +391,7 @@ impl<S> Drop for Buffered<S> {
             .unwrap_or_else(PoisonError::into_inner)
             .closed = true;
         self.shared.changed.notify_all();
+
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -462,6 +480,7 @@ mod tests {
             (some(1, 4), 1485),
             (some(101, 4), 505),
         ];
+
         for (changes, bytes) in steps {
             tables.add(changes);
             assert_eq!(tables.bytes, bytes);
@@ -480,6 +499,7 @@ mod tests {
                 ..LONG
             },
         );
+
         for n in 0..2000u32 {
             buffered
                 .apply_owned([(format!("{n:04}").into(), Some(vec![1; 96]))].into())
@@ -487,6 +507,7 @@ mod tests {
             let tables = buffered.shared.read();
             assert!(tables.active.len() + tables.frozen.len() <= 10);
         }
+
         assert_eq!(buffered.scan(b"", None, 3000).unwrap().len(), 2000);
     }
 
@@ -496,6 +517,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let buffered = Buffered::new(S::create_anew(&folder.path().join("view")).unwrap());
         let memory = MemoryStore::default();
+
         let mut state = 7u64;
         let mut rng = |sides: u64| {
             state = state
@@ -504,6 +526,7 @@ mod tests {
             (state >> 33) % sides
         };
         let key = |n: u64| format!("{}{:02}", if n < 30 { 'a' } else { 'b' }, n).into_bytes();
+
         for step in 0..2000 {
             let mut changes = Changes::new();
             for _ in 0..=rng(4) {
@@ -515,8 +538,10 @@ mod tests {
             if rng(20) == 0 {
                 buffered.flush();
             }
+
             let at = key(rng(60));
             assert_eq!(buffered.get(&at).unwrap(), memory.get(&at).unwrap());
+
             let prefix = [&b"a"[..], b"b", b""][rng(3) as usize];
             let limit = 1 + rng(40) as usize;
             let after = (rng(2) == 0).then(|| key(rng(60)));
@@ -525,6 +550,7 @@ mod tests {
                 memory.scan(prefix, after.as_deref(), limit).unwrap(),
                 "step {step}"
             );
+
             let bounds = (limit, 1 + rng(60) as usize);
             assert_eq!(
                 buffered
@@ -536,6 +562,7 @@ mod tests {
                 "step {step}"
             );
         }
+
         drop(buffered);
         let again = S::open_trusted(&folder.path().join("view")).unwrap();
         assert_eq!(

@@ -14,7 +14,7 @@ struct Sources {
     tables: Arc<SearchTables>,
 }
 
-/// A memtable, and tables that have all earlier changes.
+/// Serves point lookups from a memtable and from the tables that hold all earlier changes.
 pub(super) struct Lookup {
     sources: RwLock<Sources>,
     /// Held during a refresh, so that older tables never replace newer ones.

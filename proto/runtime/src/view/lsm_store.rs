@@ -22,7 +22,8 @@ use super::trust::{OnDisk, Trust, catching, mark_origin};
 const CACHE_BYTES: u64 = 24 << 20;
 /// Memtable size in bytes that triggers a flush. This bounds the replay after a crash.
 const FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
-/// The same for a large tree, in which each compaction rewrites more.
+/// Memtable size in bytes that triggers a flush in a large tree, where each compaction rewrites
+/// more data.
 const LARGE_FLUSH_BYTES: u64 = 3 * FLUSH_BYTES;
 /// A write flushes the memtable if the last flush is this old, so that a lightly used view stays near the end
 /// of its log.
@@ -66,6 +67,7 @@ fn check_list(folder: &Path) -> std::io::Result<()> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         current => current?,
     };
+
     let damaged = || {
         std::io::Error::new(
             std::io::ErrorKind::InvalidData,
@@ -74,6 +76,7 @@ fn check_list(folder: &Path) -> std::io::Result<()> {
     };
     let (number, rest) = current.split_first_chunk().ok_or_else(damaged)?;
     let checksum = rest.first_chunk().ok_or_else(damaged)?;
+
     let list = fs::read(folder.join(format!("v{}", u64::from_le_bytes(*number))))?;
     if xxhash_rust::xxh3::xxh3_128(&list) == u128::from_le_bytes(*checksum) {
         Ok(())
@@ -90,6 +93,7 @@ impl Tree {
         trust: &Trust,
     ) -> lsm_tree::Result<Self> {
         check_list(&folder.join(name))?;
+
         let seqno = SequenceNumberCounter::default();
         let visible = SequenceNumberCounter::default();
         let config = Config::new(folder.join(name), seqno.clone(), visible.clone());
@@ -99,9 +103,11 @@ impl Tree {
             .filter_block_partitioning_policy(in_parts())
             .index_block_partitioning_policy(in_parts());
         let tree = config.use_cache(cache.clone()).open()?;
+
         let next = tree.get_highest_seqno().map_or(0, |highest| highest + 1);
         seqno.fetch_max(next);
         visible.fetch_max(next);
+
         let lookup = Lookup::new(tree.clone());
         let merger = Merger::start(tree.clone(), lookup.clone(), seqno.clone(), trust.clone())?;
         Ok(Self {
@@ -122,6 +128,7 @@ impl Tree {
         self.lookup.get(key)
     }
 
+    /// Updates the lookup path after an attempt to flush, and passes `result` through.
     fn record_flush(&self, result: lsm_tree::Result<()>) -> lsm_tree::Result<()> {
         match result {
             Ok(()) => self.lookup.after_flush(),
@@ -141,15 +148,18 @@ impl Tree {
     /// Applies a batch atomically: either all of its changes reach the disk or none do.
     fn apply(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+
         let bytes = changes
             .iter()
             .map(|(key, value)| (key.len() + value.as_ref().map_or(0, Vec::len)) as u64)
             .sum();
         self.merger.expect(bytes);
+
         if bytes >= FLUSH_BYTES {
             self.record_flush(self.ingest(changes))?;
             return self.write_out(&mut written);
         }
+
         let seqno = self.seqno.next();
         let mut unwritten = 0;
         for (key, value) in changes {
@@ -158,6 +168,7 @@ impl Tree {
                 None => self.tree.remove(key.as_slice(), seqno),
             };
         }
+
         let is_full = unwritten >= LARGE_FLUSH_BYTES
             || unwritten >= FLUSH_BYTES && self.tree.disk_space() < LARGE_TREE_BYTES;
         if is_full || written.elapsed() >= WRITTEN_EVERY {
@@ -183,6 +194,7 @@ impl Tree {
     fn write_out(&self, written: &mut MutexGuard<'_, Instant>) -> lsm_tree::Result<()> {
         self.record_flush(self.tree.flush_active_memtable(self.seqno.get()))?;
         **written = Instant::now();
+
         self.merger.wake();
         if self.tree.l0_run_count() > MAX_UNMERGED {
             self.merger.help()
@@ -202,6 +214,7 @@ impl OnDisk for LsmStore {
     fn open(folder: &Path) -> Result<Self, StoreError> {
         let cache = Arc::new(Cache::with_capacity_bytes(CACHE_BYTES));
         let trust = Trust::new(folder);
+
         let map = catching("opening", || {
             let mut newest: Option<(u64, Tree)> = None;
             for name in NAMES.into_iter().filter(|name| folder.join(name).exists()) {
@@ -213,6 +226,7 @@ impl OnDisk for LsmStore {
                     newest = Some((turn, tree));
                 }
             }
+
             match newest {
                 Some((_, tree)) => Ok(tree),
                 None => {
@@ -222,6 +236,7 @@ impl OnDisk for LsmStore {
                 }
             }
         })?;
+
         let folder = folder.to_path_buf();
         let map = RwLock::new(Arc::new(map));
         Ok(Self {
@@ -234,7 +249,8 @@ impl OnDisk for LsmStore {
     }
 }
 
-/// Returns the first key after those with `prefix`. Without that bound, a scan would also read the tombstones beyond it.
+/// Returns the exclusive upper bound of the keys that start with `prefix`. Without this bound, a
+/// scan would also read the tombstones after those keys.
 fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
     Some([&prefix[..last], &[prefix[last] + 1]].concat())
@@ -286,6 +302,7 @@ impl Store for LsmStore {
             {
                 return Ok(Vec::new());
             }
+
             let pairs = self.map().tree.range(
                 (start, end.map_or(Bound::Unbounded, Bound::Excluded)),
                 SeqNo::MAX,
@@ -316,6 +333,7 @@ impl Store for LsmStore {
             || Tree::open(&self.folder, self.other(), &self.cache, &self.trust).map(Arc::new);
         let tree = self.trust.guard("opening", open)?;
         *self.beside() = Some(tree.clone());
+
         let folder = self.folder.clone();
         let cache = self.cache.clone();
         let trust = self.trust.clone();
@@ -327,6 +345,7 @@ impl Store for LsmStore {
             beside: Mutex::default(),
             trust,
         };
+
         mark_origin(&beside, &self.folder)?;
         Ok(Box::new(beside))
     }
@@ -335,10 +354,12 @@ impl Store for LsmStore {
     fn swap_in(&self) -> Result<(), StoreError> {
         let nothing = || StoreError("there is no replacement database to swap in".into());
         let tree = self.beside().take().ok_or_else(nothing)?;
+
         self.trust.guard("swapping", || {
             tree.apply(&turn_is(self.map().turn()?.unwrap_or_default() + 1))?;
             tree.flush()
         })?;
+
         let former = std::mem::replace(
             &mut *self.map.write().unwrap_or_else(PoisonError::into_inner),
             tree,
@@ -394,6 +415,7 @@ impl Freeze for LsmStore {
                 None,
             ))
         })?;
+
         let prefix = prefix.to_vec();
         let mut pairs = pairs;
         Ok(Box::new(std::iter::from_fn(move || {
@@ -482,14 +504,17 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = LsmStore::create_anew(&folder.path().join("view")).unwrap();
         store.apply(&changes(2500)).unwrap();
+
         let beside = Store::beside(&store).unwrap();
         beside.apply(&changes(3)).unwrap();
         drop(beside);
         store.swap_in().unwrap();
         let trees = || fs::read_dir(folder.path().join("view")).unwrap().count();
         assert_eq!(trees(), 2);
+
         store.tidy();
         assert_eq!(trees(), 1);
+
         store.tidy();
         assert_eq!(
             (
@@ -522,13 +547,16 @@ mod tests {
             })
             .collect()
         };
+
         store
             .apply(&Changes::from([(b"l".to_vec(), Some(b"behind".to_vec()))]))
             .unwrap();
         store.apply(&round(0)).unwrap();
+
         let all = || store.freeze(b"k").unwrap();
         let before: Vec<Pair> = all().map(Result::unwrap).collect();
         assert_eq!(before.len(), 3000 - 3000 / 7);
+
         let mut frozen = all();
         let mut read = Vec::new();
         for n in 1..20 {
@@ -541,6 +569,7 @@ mod tests {
             }
             read.extend(frozen.by_ref().take(100).map(Result::unwrap));
         }
+
         read.extend(frozen.map(Result::unwrap));
         assert_eq!(read, before);
         assert_ne!(all().map(Result::unwrap).collect::<Vec<_>>(), before);
@@ -551,6 +580,7 @@ mod tests {
     fn compaction_drops_overwritten_and_deleted_values() {
         let folder = tempfile::tempdir().unwrap();
         let store = LsmStore::create_anew(&folder.path().join("view")).unwrap();
+
         for round in 0..40u8 {
             let all = changes(2000).into_keys();
             store
@@ -561,6 +591,7 @@ mod tests {
                 .unwrap();
             store.flush();
         }
+
         let map = store.map();
         let deadline = Instant::now() + Duration::from_secs(60);
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
@@ -581,6 +612,7 @@ mod tests {
         let path = folder.path().join("view");
         let model = wmall_kv::MemoryStore::default();
         let mut store = LsmStore::create_anew(&path).unwrap();
+
         for round in 0..12usize {
             let (length, step) = if round % 3 == 1 {
                 (9, 2)
@@ -594,11 +626,13 @@ mod tests {
                 .skip(round)
                 .step_by(step);
             let batch: Changes = keys.map(|(n, key)| (key, value(n))).collect();
+
             let frozen = store.freeze(b"k").unwrap();
             let before = model.scan(b"k", None, 99).unwrap();
             store.apply(&batch).unwrap();
             model.apply(&batch).unwrap();
             assert!(frozen.map(Result::unwrap).eq(before), "round {round}");
+
             if round % 4 == 0 {
                 drop(store);
                 store = LsmStore::open(&path).unwrap();

@@ -28,8 +28,9 @@ const PATIENCE: u8 = 16;
 /// deleted.
 const BULK_ROOM: u64 = 4 << 30;
 
-/// Free bytes that any other compaction may need, and the most level-0 runs that wait for them.
+/// Free bytes that a compaction with the default first level may need.
 const USUAL_ROOM: u64 = 256 << 20;
+/// Number of level-0 runs at which compaction is no longer postponed for lack of space.
 const MAX_POSTPONED: usize = 200;
 
 /// Size of the first level. `tables` is also the number of level-0 tables that triggers a compaction.
@@ -79,12 +80,14 @@ impl Levels {
     /// Runs one compaction pass. Old versions of a key are never read, so none are kept.
     fn merge(&self) -> lsm_tree::Result<()> {
         let free = || free_bytes(&self.tree.tree_config().path).unwrap_or(0);
-        // Running out of space would cost a rebuild, while more runs only slow reads down.
+        // Postpone compaction if space is low. Running out of space would force a rebuild, whereas
+        // more runs only slow reads down.
         if self.tree.l0_run_count() < MAX_POSTPONED
             && free() < self.tree.disk_space().min(USUAL_ROOM)
         {
             return Ok(());
         }
+
         let FirstLevel {
             tables,
             table_bytes,
@@ -98,6 +101,7 @@ impl Levels {
                 .with_l0_threshold(tables)
                 .with_table_target_size(table_bytes),
         );
+
         (0..MERGES).try_for_each(|_| {
             self.tree.compact(strategy.clone(), self.seqno.get())?;
             self.lookup.after_compaction();
@@ -141,11 +145,13 @@ impl Merger {
             seqno,
             bulk_for: AtomicU8::new(0),
         });
+
         let (wake, woken) = sync_channel(1);
         let own = levels.clone();
         let thread = std::thread::Builder::new()
             .name("view-merge".into())
             .spawn(move || own.run(&woken, &trust))?;
+
         Ok(Self {
             levels,
             wake: Some(wake),
@@ -196,6 +202,7 @@ mod tests {
             (0..small_writes).fold(count_write(0, BULK_BYTES), |left, _| count_write(left, 9))
         };
         let level = |bulk_for, free| FirstLevel::of(bulk_for, 0, || free);
+
         assert_eq!(
             [0, PATIENCE - 1, PATIENCE].map(|n| level(after(n), BULK_ROOM)),
             [BULK, BULK, USUAL]

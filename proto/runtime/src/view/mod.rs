@@ -32,6 +32,7 @@ mod tests {
         }
         store.apply(&changes).unwrap();
         assert_eq!(store.get(b"a2").unwrap().unwrap(), b"v-a2");
+
         let keys = |pairs: Vec<Pair>| -> Vec<String> {
             pairs
                 .into_iter()
@@ -44,6 +45,7 @@ mod tests {
         );
         assert_eq!(keys(store.scan(b"a", Some(b"a1"), 1).unwrap()), ["a2"]);
         assert_eq!(keys(store.scan(b"b", Some(b"a9"), 10).unwrap()), ["b1"]);
+
         // Each key-value pair is six bytes long.
         let within =
             |after: &[u8], bounds| keys(store.scan_within(b"a", Some(after), bounds).unwrap());
@@ -52,10 +54,12 @@ mod tests {
         assert_eq!(within(b"a0", (1, 7)), ["a1"]);
         assert_eq!(within(b"a2", (10, 1)), ["a3"], "one at the least");
         assert!(within(b"a3", (10, 1)).is_empty());
+
         store
             .apply(&Changes::from([(b"a2".to_vec(), None)]))
             .unwrap();
         assert_eq!(store.get(b"a2").unwrap(), None);
+
         let beside = store.beside().unwrap();
         beside
             .apply(&Changes::from([(b"c1".to_vec(), Some(b"new".to_vec()))]))
@@ -63,6 +67,7 @@ mod tests {
         assert_eq!(store.get(b"c1").unwrap(), None, "not yet");
         assert_eq!(store.get(b"a1").unwrap().unwrap(), b"v-a1");
         drop(beside);
+
         // An abandoned replacement leaves no data in the next one.
         let beside = store.beside().unwrap();
         assert!(beside.scan(b"", None, 10).unwrap().is_empty());
@@ -71,14 +76,17 @@ mod tests {
             .unwrap();
         beside.flush();
         drop(beside);
+
         store.swap_in().unwrap();
         store.tidy();
         assert_eq!(keys(store.scan(b"", None, 10).unwrap()), ["d1"]);
+
         store
             .apply(&Changes::from([(b"d2".to_vec(), Some(b"newer".to_vec()))]))
             .unwrap();
         store.flush();
         assert_eq!(keys(store.scan(b"", None, 10).unwrap()), ["d1", "d2"]);
+
         store.clear().unwrap();
         assert!(store.scan(b"", None, 10).unwrap().is_empty());
     }
@@ -105,6 +113,7 @@ mod tests {
                 .map(|(key, _)| key)
                 .collect()
         };
+
         for round in 0..3 {
             let store = match round {
                 0 => S::create_anew(&view).unwrap(),
@@ -112,6 +121,7 @@ mod tests {
             };
             let store = Buffered::new(store);
             put(&store, "before");
+
             let beside = store.beside().unwrap();
             put(&*beside, &format!("round-{round}"));
             drop(beside);
@@ -119,6 +129,7 @@ mod tests {
             store.tidy();
             put(&store, "after");
             drop(store);
+
             let again = S::open_trusted(&view).unwrap();
             assert_eq!(
                 keys(&again),
@@ -136,6 +147,7 @@ mod tests {
         store.apply(&batch_of(1)).unwrap();
         store.mark_boot("earlier").unwrap();
         drop(store);
+
         copy_folder(&lsm, &copy, &mut Vec::new());
         assert_eq!(
             LsmStore::open_trusted(&lsm)
@@ -156,10 +168,12 @@ mod tests {
     #[test]
     fn all_maps_conform() {
         conforms(&MemoryStore::default());
+
         let folder = tempfile::tempdir().unwrap();
         let sled = SledStore::create_anew(&folder.path().join("view")).unwrap();
         conforms(&sled);
         conforms(&Buffered::new(sled));
+
         let lsm = LsmStore::create_anew(&folder.path().join("lsm")).unwrap();
         conforms(&lsm);
         conforms(&Buffered::new(lsm));
@@ -170,6 +184,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("conf"), b"\xff\xff nonsense").unwrap();
         assert!(SledStore::open_trusted(folder.path()).is_none());
+
         let view = folder.path().join("view");
         fs::create_dir(&view).unwrap();
         fs::write(view.join("conf"), b"\xff\xff nonsense").unwrap();
@@ -246,11 +261,13 @@ mod tests {
                 if output.status.success() {
                     break;
                 }
+
                 assert!(
                     stderr.contains("memory allocation of"),
                     "{}{stderr}",
                     String::from_utf8_lossy(&stdout)
                 );
+
                 first = fs::read_to_string(folder.path().join("flip"))
                     .unwrap()
                     .parse::<usize>()
@@ -264,6 +281,7 @@ mod tests {
             }
             return;
         };
+
         let first: usize = first.parse().unwrap();
         if first < FLIPS {
             flip_bytes::<SledStore>(first..FLIPS);
@@ -293,6 +311,7 @@ mod tests {
         let mut refused = 0;
         let mut shorter = 0;
         let all = flips.len() == FLIPS;
+
         for flip in flips {
             fs::write("flip", flip.to_string()).unwrap();
             let _ = fs::remove_dir_all(&to);
@@ -300,6 +319,7 @@ mod tests {
             let mut files = Vec::new();
             copy_folder(&whole, &to, &mut files);
             files.sort();
+
             let mut state = (flip as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
             let mut rng = |sides: usize| {
                 state = state
@@ -307,6 +327,7 @@ mod tests {
                     .wrapping_add(1_442_695_040_888_963_407);
                 (state >> 33) as usize % sides
             };
+
             // Half of the flips hit the first file, which is short and describes how to read the others.
             let file = &files[if flip % 2 == 0 { 0 } else { rng(files.len()) }];
             let mut bytes = fs::read(file).unwrap();
@@ -315,13 +336,16 @@ mod tests {
             if written == 0 {
                 continue;
             }
+
             let at = rng(written);
             bytes[at] ^= 1 << rng(8);
             fs::write(file, bytes).unwrap();
+
             let Some(store) = S::open_trusted(&to) else {
                 refused += 1;
                 continue;
             };
+
             let read = store
                 .get(b"position")
                 .and_then(|position| Ok((position, store.scan(b"", None, 1000)?)));
@@ -335,6 +359,7 @@ mod tests {
                 refused += 1;
                 continue;
             };
+
             let position = position.map_or(0, |p| u32::from_le_bytes(p.try_into().unwrap()));
             assert_eq!(
                 pairs,
@@ -344,6 +369,7 @@ mod tests {
             );
             shorter += u32::from(position < BATCHES);
         }
+
         assert!(
             !all || refused + shorter > 25,
             "{refused} refused, {shorter} shorter"

@@ -12,8 +12,9 @@ use crate::boot::boot_id;
 /// Size of sled's page cache, in bytes. Unbounded, it grows to gigabytes at a few million keys.
 const CACHE_BYTES: u64 = 16 << 20;
 
-/// The two trees that take turns as the active one, and the key, stored outside both, that names it.
+/// Names of the two trees, which take turns as the active tree.
 const TREES: [&str; 2] = ["view", "view-2"];
+/// Key that holds the name of the active tree. It is stored outside both trees.
 const CURRENT: &[u8] = b"current";
 
 /// Keys deleted per batch when a tree is removed.
@@ -38,6 +39,7 @@ impl OnDisk for SledStore {
             .cache_capacity(CACHE_BYTES)
             .flush_every_ms(None)
             .print_profile_on_drop(false);
+
         let (tree, db) = catching("opening", || {
             let db = open_once_released(&config)?;
             let current = db.get(CURRENT)?;
@@ -47,6 +49,7 @@ impl OnDisk for SledStore {
             let tree = db.open_tree(name.unwrap_or(&TREES[0]))?;
             Ok::<_, sled::Error>((tree, db))
         })?;
+
         Ok(Self {
             tree: RwLock::new(tree),
             db,
@@ -69,7 +72,8 @@ fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
     }
 }
 
-/// Returns whether `error` can be a lock conflict. sled gives that a kind that no error of the operating system has.
+/// Returns whether `error` may be a lock conflict. sled reports a conflict as `ErrorKind::Other`,
+/// which operating system errors never use.
 fn is_locked(error: &sled::Error) -> bool {
     matches!(error, sled::Error::Io(error) if error.kind() == std::io::ErrorKind::Other)
 }
@@ -95,6 +99,7 @@ impl SledStore {
     /// nothing until it finishes, so a tree with millions of keys would otherwise be held entirely in memory.
     fn remove_tree(&self, name: &str) -> Result<(), sled::Error> {
         use std::ops::Bound;
+
         if !self
             .db
             .tree_names()
@@ -103,6 +108,7 @@ impl SledStore {
         {
             return Ok(());
         }
+
         let tree = self.db.open_tree(name)?;
         let mut start = Bound::Unbounded;
         loop {
@@ -116,11 +122,13 @@ impl SledStore {
                 removed = removed + 1;
                 last = Some(key);
             }
+
             let Some(last) = last else { break };
             tree.apply_batch(batch)?;
             collect_garbage(removed);
             start = Bound::Excluded(last);
         }
+
         drop(tree);
         self.db.drop_tree(name).map(|_| ())
     }
@@ -171,6 +179,7 @@ impl Store for SledStore {
                 None => batch.remove(key.as_slice()),
             }
         }
+
         self.trust
             .guard("writing", || self.tree().apply_batch(batch))?;
         collect_garbage(changes.len());
@@ -187,6 +196,7 @@ impl Store for SledStore {
         let tree = self
             .trust
             .guard("opening", || self.db.open_tree(self.other()))?;
+
         let beside = Self {
             tree: RwLock::new(tree),
             db: self.db.clone(),
@@ -200,12 +210,14 @@ impl Store for SledStore {
     /// disk.
     fn swap_in(&self) -> Result<(), StoreError> {
         self.distrust();
+
         let name = self.other();
         let tree = self.trust.guard("swapping", || {
             self.db.insert(CURRENT, name)?;
             self.db.flush()?;
             self.db.open_tree(name)
         })?;
+
         *self.tree.write().unwrap_or_else(PoisonError::into_inner) = tree;
         self.trust.trust_unless_failed();
         Ok(())
@@ -265,13 +277,16 @@ mod tests {
                 .collect()
         };
         store.apply(&changes(2 * REMOVAL_BATCH_KEYS + 500)).unwrap();
+
         let beside = store.beside().unwrap();
         beside.apply(&changes(3)).unwrap();
         drop(beside);
         store.swap_in().unwrap();
         assert_eq!(trees(&store), 2);
+
         store.tidy();
         assert_eq!(trees(&store), 1);
+
         store.tidy();
         assert_eq!(
             (
@@ -295,9 +310,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let view = folder.path().join("view");
         let store = SledStore::create_anew(&view).unwrap();
+
         drop(store.beside().unwrap());
         store.swap_in().unwrap();
         assert!(!suspect_mark(&view).exists());
+
         store.tidy();
         drop(store.beside().unwrap());
         store.trust.fail();

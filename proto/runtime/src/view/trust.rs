@@ -20,7 +20,7 @@ const DIRECTORY_KEY: &[u8] = b"\0directory";
 
 /// A view (a rebuildable database) stored in its own directory.
 pub trait OnDisk: Store + Sized {
-    /// Whether a power cut leaves the engine at the end of an earlier batch.
+    /// Whether the engine recovers from a power cut to the state after some complete batch.
     const IS_CRASH_SAFE: bool = false;
 
     /// Opens the view in `folder`, creating an empty one if none exists. Corrupt files produce an error, even
@@ -41,6 +41,7 @@ pub trait OnDisk: Store + Sized {
             );
             return None;
         }
+
         let trust = Trust::new(folder);
         trust.distrust();
         let store = Self::open(folder)
@@ -54,6 +55,7 @@ pub trait OnDisk: Store + Sized {
                 |e| tracing::warn!(name: "a_view_can_t_be_read", %e, "cannot read a database"),
             )
             .ok()?;
+
         // A view without a boot ID was never completely written, unless it is new.
         let same = stored
             .as_deref()
@@ -68,6 +70,7 @@ pub trait OnDisk: Store + Sized {
             );
             return None;
         }
+
         mark_origin(&store, folder).ok()?;
         trust.trust();
         Some(store)
@@ -78,6 +81,7 @@ pub trait OnDisk: Store + Sized {
     fn create_anew(folder: &Path) -> Result<Self, StoreError> {
         let failed =
             |e: std::io::Error| StoreError(format!("cannot replace the database directory: {e}"));
+
         if folder.exists() {
             let aside = folder.with_extension("broken");
             if aside.exists() {
@@ -86,12 +90,14 @@ pub trait OnDisk: Store + Sized {
             fs::rename(folder, &aside).map_err(failed)?;
             sync_parent(folder).map_err(failed)?;
         }
+
         match fs::remove_file(suspect_mark(folder)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 return Err(failed(error));
             }
             _ => {}
         }
+
         let store = Self::open(folder)?;
         mark_origin(&store, folder)?;
         Ok(store)
@@ -180,6 +186,7 @@ impl Trust {
         self.failed.get().cloned()
     }
 
+    /// Durably creates the suspect marker, so that the next start rebuilds the view.
     pub(super) fn distrust(&self) {
         if let Err(error) =
             fs::write(suspect_mark(&self.folder), b"").and_then(|()| sync_parent(&self.folder))
@@ -192,6 +199,7 @@ impl Trust {
         }
     }
 
+    /// Durably removes the suspect marker.
     pub(super) fn trust(&self) {
         if let Err(error) =
             fs::remove_file(suspect_mark(&self.folder)).and_then(|()| sync_parent(&self.folder))

@@ -33,6 +33,7 @@ fn donor(nonce: Nonces) -> Vec<u8> {
             .append_and_wait(vec![record(100 + n, 20 * n as usize)])
             .unwrap();
     }
+
     drop(journal);
     content(&disk, "0000000000.seg")
 }
@@ -43,11 +44,13 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
     let copy = donor(nonce);
     let disk = SimDisk::new();
     let (journal, _) = reopen(Arc::new(disk.clone())).unwrap();
+
     let tail = crate::format::SEGMENT_HEADER + record(0, 100).size();
     let start = tail + (crate::format::RECORD_FIXED + 4 + 4) as u64;
     let mut planted = planted(&copy, start);
     let room = (SEGMENT - start - 200) as usize;
     planted.payload = vec![planted.payload[0].slice(..room)];
+
     let at = journal
         .append_and_wait(vec![record(0, 100), planted])
         .unwrap()[1];
@@ -59,6 +62,7 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
         }
     );
     drop(journal);
+
     let file = disk.open("0000000000.seg").unwrap();
     file.write_at(&[vec![0u8; (start - tail) as usize].into()], tail)
         .unwrap();
@@ -67,6 +71,7 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
     let rest = (SEGMENT - crate::format::SEGMENT_FOOTER - end) as usize;
     file.write_at(&[vec![0u8; rest].into()], end).unwrap();
     file.sync_all().unwrap();
+
     let mut passed = Vec::new();
     let lenient = disk.killed();
     let replay = |found: Found<'_>| {
@@ -81,6 +86,7 @@ fn replay_forged_payload(nonce: Nonces) -> (Result<Vec<u32>, OpenError>, Vec<u32
 fn foreign_records_in_a_torn_payload_are_ignored() {
     let (strict, passed) = replay_forged_payload(|_| [0xee; 16]);
     assert_eq!((strict.unwrap(), passed), (vec![0], vec![0]));
+
     // Records copied from another segment of the same journal are ignored too.
     let (strict, passed) = replay_forged_payload(|_| (options().nonce)(1));
     assert_eq!((strict.unwrap(), passed), (vec![0], vec![0]));

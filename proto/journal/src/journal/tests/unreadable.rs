@@ -18,6 +18,7 @@ fn long() -> Options {
     }
 }
 
+/// A record's number, position and size.
 type Written = (u32, Position, u64);
 
 /// Writes records of many sizes across several segments and retires segment 1. Returns the number, position
@@ -31,6 +32,7 @@ fn written(disk: &SimDisk) -> Vec<Written> {
         let at = journal.append_and_wait(vec![record]).unwrap()[0];
         places.push((n, at, size));
     }
+
     assert!(journal.segments().len() >= 4, "{:?}", journal.segments());
     journal.retire(1).unwrap();
     places.retain(|(_, at, _)| at.segment != 1);
@@ -61,6 +63,7 @@ fn open_skipping_damage(disk: &SimDisk) -> (Journal, BTreeSet<u32>, BTreeSet<u32
         Damage::Payload(found) => drop(named.insert(number(found.meta))),
         Damage::Gap { .. } | Damage::Retired(_) => unnamed = true,
     };
+
     let journal = Journal::open_damaged(Arc::new(disk.clone()), long(), replay, damaged).unwrap();
     (journal, seen, named, unnamed)
 }
@@ -71,12 +74,14 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
     let places = written(&whole);
     let all: BTreeSet<u32> = places.iter().map(|p| p.0).collect();
     let segments: BTreeSet<u64> = places.iter().map(|p| p.1.segment).collect();
+
     for &segment in &segments {
         for sector in 0..LONG as usize / SECTOR {
             let context = format!("segment {segment}, sector {sector}");
             let disk = whole.killed();
             disk.lose_sector(&format!("{segment:010}.seg"), sector);
             let hit = hit(&places, segment, sector);
+
             let (journal, seen, named, unnamed) = open_skipping_damage(&disk);
             let lost: BTreeSet<u32> = all.difference(&seen).copied().collect();
             assert!(lost.is_subset(&hit), "{context}: {lost:?} of {hit:?}");
@@ -84,6 +89,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                 unnamed || lost.is_subset(&named),
                 "{context}: {lost:?} are lost without a word"
             );
+
             // Only reads of affected records fail, and they fail with a media error.
             for (n, at, _) in places.iter().filter(|(n, ..)| seen.contains(n)) {
                 let length = record(*n, (*n as usize * 1237) % 9000).payload_length();
@@ -95,6 +101,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                     "{context}: {n}"
                 );
             }
+
             // The scan that compaction uses gives the same result.
             if segment != *segments.last().unwrap() {
                 let mut scanned = BTreeSet::new();
@@ -112,6 +119,7 @@ fn an_unreadable_sector_anywhere_costs_the_records_that_it_hits_and_the_journal_
                     "{context}: {missed:?}"
                 );
             }
+
             // The journal still accepts appends, and they survive a restart.
             for n in 100..110 {
                 journal
@@ -136,12 +144,14 @@ fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
     let places = written(&whole);
     let all: Vec<u32> = places.iter().map(|p| p.0).collect();
     let segments: BTreeSet<u64> = places.iter().map(|p| p.1.segment).collect();
+
     let mut refused = 0;
     let mut opened = 0;
     for &segment in &segments {
         for sector in 0..LONG as usize / SECTOR {
             let disk = whole.killed();
             disk.lose_sector(&format!("{segment:010}.seg"), sector);
+
             let mut seen = Vec::new();
             let replay = |found: Found<'_>| {
                 seen.push(number(found.meta));
@@ -160,6 +170,7 @@ fn a_journal_that_must_be_whole_is_refused_or_has_everything() {
             }
         }
     }
+
     assert!(
         refused > 50 && opened > 50,
         "{refused} refused, {opened} opened"
@@ -178,6 +189,7 @@ fn a_segment_without_its_headers_is_lost_alone() {
         let name = format!("{segment:010}.seg");
         disk.lose_sector(&name, 0);
         disk.lose_sector(&name, LONG as usize / SECTOR - 1);
+
         let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
         let others: BTreeSet<u32> = places
             .iter()
@@ -185,9 +197,11 @@ fn a_segment_without_its_headers_is_lost_alone() {
             .map(|p| p.0)
             .collect();
         assert!(unnamed && seen == others, "segment {segment}: {seen:?}");
+
         let at = journal.append_and_wait(vec![record(100, 10)]).unwrap()[0];
         assert!(at.segment >= last && (at.segment > last || segment != last));
         drop(journal);
+
         let replay = |_: Found<'_>| Ok(());
         assert!(matches!(
             Journal::open(Arc::new(disk), long(), replay),
@@ -205,6 +219,7 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
     for sector in [0, LONG as usize / SECTOR - 1] {
         disk.lose_sector("0000000002.seg", sector);
     }
+
     let gaps = |from: Option<u64>| {
         let replay_from = from.map(|segment| Position {
             segment,
@@ -220,6 +235,7 @@ fn headerless_segment_before_the_replay_start_is_not_reported() {
         drop(open.unwrap());
         gaps
     };
+
     assert_eq!(
         [None, Some(0), Some(2), Some(3), Some(last)].map(gaps),
         [1, 1, 1, 0, 0]
@@ -238,12 +254,14 @@ fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
     };
     let disk = SimDisk::new();
     let open = |disk: &SimDisk| Journal::open(Arc::new(disk.clone()), large.clone(), |_| Ok(()));
+
     let at = open(&disk)
         .unwrap()
         .append_and_wait(vec![record(0, 5100)])
         .unwrap()[0];
     let tail = at.offset + record(0, 5100).size();
     assert!(!tail.is_multiple_of(SECTOR as u64));
+
     let torn = vec![Bytes::from(vec![7u8; TAIL])];
     let file = disk.open("0000000000.seg").unwrap();
     file.write_at(&torn, tail)
@@ -253,6 +271,7 @@ fn a_long_torn_tail_with_unreadable_pieces_is_cleared() {
     for end in [1u64 << 20, 2 << 20] {
         disk.lose_sector("0000000000.seg", (tail + end) as usize / SECTOR);
     }
+
     let journal = open(&disk).unwrap();
     for end in [1u64 << 20, 2 << 20, TAIL as u64 - 4096] {
         journal
@@ -270,11 +289,14 @@ fn an_unreadable_list_of_retired_segments_is_made_anew() {
     let places = written(&disk);
     let all: BTreeSet<u32> = places.iter().map(|p| p.0).collect();
     disk.lose_sector("retired", 0);
+
     let refused = Journal::open(Arc::new(disk.clone()), long(), |_| Ok(()));
     assert!(matches!(refused, Err(OpenError::Retired(_))));
+
     let (journal, seen, _, unnamed) = open_skipping_damage(&disk);
     assert!(unnamed && seen == all);
     drop(journal);
+
     let (_, again, _, unnamed) = open_skipping_damage(&disk);
     assert!(!unnamed && again == all);
 }
@@ -295,8 +317,10 @@ fn a_segment_of_which_much_is_unreadable_is_an_error_of_the_disk() {
         .unwrap()
         .append_and_wait(vec![record(0, 5000)])
         .unwrap();
+
     for sector in 1..(6 << 20) / SECTOR - 1 {
         disk.lose_sector("0000000000.seg", sector);
     }
+
     assert!(matches!(open(&disk), Err(OpenError::Io(_))));
 }
