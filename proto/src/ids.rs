@@ -60,11 +60,13 @@ fn parse_digest(text: &str, codec: u64, wanted: &'static str) -> Result<[u8; 32]
     if let Some(digest) = parse_hex(crate::text::hex_digits(text)) {
         return Ok(digest);
     }
+
     // Our CIDs have about 60 characters. Do not pass huge inputs to the decoder.
     if text.len() > 128 {
         return Err(ParseIdError::Malformed);
     }
     let cid = Cid::try_from(crate::text::trim(text)).map_err(|_| ParseIdError::Malformed)?;
+
     if cid.hash().code() != MULTIHASH_BLAKE3 {
         return Err(ParseIdError::WrongHash);
     }
@@ -74,6 +76,7 @@ fn parse_digest(text: &str, codec: u64, wanted: &'static str) -> Result<[u8; 32]
             found: codec_name(cid.codec()),
         });
     }
+
     cid.hash()
         .digest()
         .try_into()
@@ -97,6 +100,7 @@ pub fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     if bytes.len() != N * 2 {
         return None;
     }
+
     let mut out = [0u8; N];
     for (slot, pair) in out.iter_mut().zip(bytes.chunks_exact(2)) {
         let digit = |b: u8| (b as char).to_digit(16);
@@ -342,6 +346,7 @@ mod tests {
             chunk.to_string(),
             "bafkr4ifpcne3t5pzugtkaqcn5i3nzskjtpfslsnnyejlpte2spfoihzsmi"
         );
+
         assert_eq!(FileId(chunk.0).to_string().parse(), Ok(FileId(chunk.0)));
         assert_eq!(
             to_hex(&chunk.0).parse(),
@@ -360,6 +365,7 @@ mod tests {
                 found: "file"
             })
         );
+
         // An ordinary IPFS CID: sha2-256, codec dag-pb.
         let ipfs = "bafybeigdyrzt5sfp7udm7hu76uh7y26nf3efuylqabf3oclgtqy55fbzdi";
         assert_eq!(ipfs.parse::<FileId>(), Err(ParseIdError::WrongHash));
@@ -370,6 +376,7 @@ mod tests {
         let at = |ms| UploadId::new(ms, [7; 10]);
         assert_eq!(at(1_700_000_000_123).started_ms(), 1_700_000_000_123);
         assert!(at(1) < at(2) && at(255) < at(256));
+
         let request = |ms| RequestId::new(ms, [7; 10]);
         assert_eq!(request(1_700_000_000_123).born_ms(), 1_700_000_000_123);
         assert!(request(255) < request(256));

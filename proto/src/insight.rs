@@ -1,4 +1,4 @@
-//! The messages and records behind the reports for operators. Internal and unstable.
+//! Messages and records from which operator reports are built. Internal and unstable.
 
 use std::collections::BTreeMap;
 
@@ -40,11 +40,12 @@ pub struct UsageRecord {
     pub total_bytes: u64,
     /// Bytes of each pool, without redundancy.
     pub pools: BTreeMap<String, u64>,
-    /// Bytes of each of the largest buckets, as its quota counts them.
+    /// Bytes that count towards the quota, for each of the largest buckets.
     pub buckets: BTreeMap<String, u64>,
 }
 
-/// Why the cluster keeps a chunk that no current object has. A shared chunk counts under the first that applies.
+/// Why the cluster keeps a chunk that no current object references. A shared chunk counts under the
+/// first reason that applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeptFor {
     OldVersion,
@@ -56,10 +57,11 @@ pub enum KeptFor {
 /// The chunks of one pool that are kept for one reason.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Kept {
-    /// Their size without redundancy.
+    /// Total size of the chunks, without redundancy.
     pub bytes: u64,
-    /// When the last of them loses, or has lost, its last reference.
+    /// The time by which all of the chunks are unreferenced. It may be in the past.
     pub until_ms: u64,
 }
 
+/// Totals of the chunks that no current object references, by pool and reason.
 pub type KeptChunks = BTreeMap<(crate::PoolId, KeptFor), Kept>;

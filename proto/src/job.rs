@@ -199,7 +199,7 @@ pub enum Operation {
         /// Duration in milliseconds. `None` removes the mute.
         for_ms: Option<u64>,
     },
-    /// Removes an empty disk that will not come back from the cluster map.
+    /// Removes an empty, permanently retired disk from the cluster map.
     Forget(NodeOrDisk),
     /// Releases a disk from quarantine. Its pieces count only after they have been rechecked.
     Release(NodeOrDisk),

@@ -103,6 +103,7 @@ impl FromStr for JoinToken {
         if text.len() > MAX_JOIN_MESSAGE {
             return Err(TokenError::Damaged);
         }
+
         let bytes = BASE64URL_NOPAD
             .decode(text.as_bytes())
             .map_err(|_| TokenError::Damaged)?;
@@ -110,6 +111,7 @@ impl FromStr for JoinToken {
         if blake3::hash(bytes).as_bytes()[..4] != *check {
             return Err(TokenError::Damaged);
         }
+
         let token: Self = codec::decode(bytes).map_err(|_| TokenError::Damaged)?;
         let fine = (1..=MAX_ADDRESSES).contains(&token.metadata.len());
         fine.then_some(token).ok_or(TokenError::Damaged)
@@ -193,6 +195,7 @@ mod tests {
         let text = token().to_string();
         assert_eq!(format!(" {text}\n").parse(), Ok(token()));
         assert_eq!("hello".parse::<JoinToken>(), Err(TokenError::Prefix));
+
         for cut in PREFIX.len()..text.len() {
             assert_eq!(
                 text[..cut].parse::<JoinToken>(),
@@ -200,6 +203,7 @@ mod tests {
                 "cut at {cut}"
             );
         }
+
         for at in PREFIX.len()..text.len() {
             let mut other = text.clone().into_bytes();
             other[at] = if other[at] == b'A' { b'B' } else { b'A' };
@@ -210,6 +214,7 @@ mod tests {
                 "changed at {at}"
             );
         }
+
         let golden = "wmall-join-1.AQEBAQEBAQEBAQEBAQEBAQICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMBAAAAAQYAAAAAAAAAZGF0YS02AQAAAAAAAAAKAAAAAAAAAG1ldGFkYXRhLTEAAAAAAAAAAAoAAAFZGwAAAAAAAAAACgAAAVobAlTjQg";
         assert_eq!(text, golden, "golden vector of docs/formats.md");
     }
@@ -221,6 +226,7 @@ mod tests {
             name: NodeName::new("data-6").unwrap(),
             csr: Vec::new(),
         };
+
         for text in [format!("{:?}", token()), format!("{request:?}")] {
             assert!(!text.contains("3333") && !text.contains("51, 51"), "{text}");
         }

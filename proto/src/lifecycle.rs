@@ -12,12 +12,12 @@ use crate::{BucketName, ErrorCode, PoolName, RpcError};
 /// Maximum number of lifecycle rules per bucket.
 pub const MAX_RULES: usize = 100;
 
-/// Some objects of a bucket. The default is all of them.
+/// Selects objects of a bucket by name prefix and age. The default selects all objects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Selection {
-    /// The start of their names.
+    /// Prefix that an object's name must have.
     pub prefix: String,
-    /// The least time since they were written, in milliseconds.
+    /// Minimum time since an object was written, in milliseconds.
     pub older_than_ms: u64,
 }
 
@@ -35,9 +35,9 @@ pub struct Destination {
 pub struct MoveRequest {
     /// The objects' bucket.
     pub bucket: BucketName,
-    /// If this selects all objects, later uploads go to the new pool too.
+    /// Objects to move. If all objects are selected, later uploads go to the new pool too.
     pub objects: Selection,
-    /// Where they move.
+    /// Destination pool and rate limit.
     pub to: Destination,
 }
 
@@ -71,7 +71,7 @@ pub struct RulePlan {
     pub objects: u64,
     /// Their size in bytes.
     pub bytes: u64,
-    /// Number of those for which the rule becomes due later.
+    /// Number of objects and versions for which the rule becomes due later.
     pub later: u64,
 }
 
@@ -82,13 +82,13 @@ pub struct Cursor(pub Vec<u8>);
 /// A job that moves objects. It is stored apart from the other jobs, because clients of 0.2.0 cannot decode its kind.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct MoveJob {
-    /// Its number, state and times. `slots` is the number of objects.
+    /// The job's number, state and times. `slots` is the number of objects.
     pub job: Job,
-    /// What it moves.
+    /// The objects to move, and their destination.
     pub request: MoveRequest,
-    /// Number of files that it has moved.
+    /// Number of files moved so far.
     pub moved: u64,
-    /// Where its scan continues.
+    /// Position at which the scan of the bucket continues.
     pub cursor: Cursor,
 }
 
@@ -100,6 +100,7 @@ impl MoveJob {
         } else {
             self.job.slots.saturating_sub(self.moved)
         };
+
         JobView {
             eta_ms: JobView::eta(&self.job, left, now_ms),
             job: self.job,
@@ -128,7 +129,7 @@ pub enum Action {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RuleVersions {
-    /// All versions move, and current ones expire.
+    /// A move applies to all versions, and an expiry only to current versions.
     #[default]
     All,
     /// Current versions.
@@ -143,9 +144,9 @@ pub enum RuleVersions {
 /// Conditions of a rule besides the prefix and the age.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct RuleFilter {
-    /// Whether the rule does nothing.
+    /// Whether the rule is disabled.
     pub is_disabled: bool,
-    /// The versions that it applies to.
+    /// The versions that the rule applies to.
     pub versions: RuleVersions,
     /// Tags that an object must have.
     pub tags: Tags,
@@ -160,14 +161,14 @@ pub struct RuleFilter {
     pub has_bare_prefix: bool,
 }
 
-/// What a [`Candidate`] is.
+/// The kind of a [`Candidate`], which determines the rules that can apply to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// A current object.
     Current,
     /// A noncurrent version or delete marker.
     Noncurrent {
-        /// When it was replaced, in milliseconds since the Unix epoch.
+        /// When the version was replaced, in milliseconds since the Unix epoch.
         since_ms: u64,
         /// Number of newer noncurrent versions.
         newer: u32,
@@ -180,17 +181,17 @@ pub enum Standing {
     Upload,
 }
 
-/// Something that a rule may move or expire.
+/// An object version, delete marker or multipart upload that a rule may move or expire.
 pub struct Candidate<'a> {
-    /// Its name.
+    /// Name of the object.
     pub name: &'a str,
-    /// Its size, if it has content.
+    /// Size in bytes, or `None` if the candidate has no content.
     pub size: Option<u64>,
-    /// When it was written, in milliseconds since the Unix epoch.
+    /// When the candidate was written, in milliseconds since the Unix epoch.
     pub written_ms: u64,
-    /// Its tags.
+    /// Tags of the object.
     pub tags: Tags,
-    /// What it is.
+    /// Kind of candidate, such as a current or a noncurrent version.
     pub standing: Standing,
 }
 
@@ -199,10 +200,10 @@ pub struct Candidate<'a> {
 pub struct LifecycleRule {
     /// Name of the rule. The actions of one S3 rule share it.
     pub id: String,
-    /// The objects that it applies to.
+    /// The objects that the rule applies to.
     #[serde(flatten)]
     pub objects: Selection,
-    /// What it does to them.
+    /// Action to take on the selected objects.
     pub action: Action,
     /// Further conditions, which S3 clients can set.
     pub filter: RuleFilter,
@@ -213,7 +214,7 @@ impl Selection {
     ///
     /// # Errors
     ///
-    /// `OutOfBounds` if no name could start with it.
+    /// Fails with `OutOfBounds` if no valid object name could start with the prefix.
     pub fn check(&self) -> Result<(), RpcError> {
         match crate::ObjectName::new(self.prefix.as_str()) {
             Err(why) if !self.prefix.is_empty() => Err(RpcError::new(
@@ -226,7 +227,7 @@ impl Selection {
 }
 
 impl LifecycleRule {
-    /// Returns where the rule moves objects, unless it expires them.
+    /// Returns the destination of a move rule, or `None` for any other action.
     pub fn destination(&self) -> Option<&Destination> {
         if let Action::Move(to) = &self.action {
             Some(to)
@@ -246,7 +247,8 @@ impl LifecycleRule {
             })
     }
 
-    /// Returns when the rule acts on a candidate, if it applies.
+    /// Returns the time at which the rule becomes due for `candidate`, or `None` if the rule does
+    /// not apply.
     pub fn due_ms(&self, bucket: &BucketRules, candidate: &Candidate<'_>) -> Option<u64> {
         use {RuleVersions as Versions, Standing as Is};
         let filter = &self.filter;
@@ -263,6 +265,7 @@ impl LifecycleRule {
             | (Action::AbortUploads, _, Is::Upload) => candidate.written_ms,
             _ => return None,
         };
+
         let applies = !filter.is_disabled
             && candidate.name.starts_with(&self.objects.prefix)
             && filter
@@ -275,6 +278,7 @@ impl LifecycleRule {
             && filter
                 .smaller_than
                 .is_none_or(|most| candidate.size.is_some_and(|size| size < most));
+
         let by_age_ms = since_ms
             .saturating_add(self.objects.older_than_ms)
             .max(candidate.written_ms.saturating_add(self.age_ms(bucket)));
@@ -282,8 +286,10 @@ impl LifecycleRule {
     }
 }
 
-/// Returns the rule that decides on a candidate at `now_ms`: an expiry, or else the move that became due last, and then the one
-/// with the longest prefix.
+/// Returns the rule to apply to `candidate`, among those that are due at `now_ms`.
+///
+/// An expiry takes precedence over a move. Ties go to the rule that became due last, and then to
+/// the longest prefix.
 pub fn deciding_rule<'a>(
     rules: &'a [LifecycleRule],
     bucket: &BucketRules,
@@ -306,7 +312,7 @@ pub fn deciding_rule<'a>(
     .map(|(rule, _)| rule)
 }
 
-/// Returns the first expiry of a candidate.
+/// Returns the earliest time at which a rule expires `candidate`, with the id of that rule.
 pub fn expiry(
     rules: &[LifecycleRule],
     bucket: &BucketRules,

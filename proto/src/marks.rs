@@ -1,11 +1,12 @@
-//! Conditions that an error carries at the start of its text. No other code may read an error's text.
+//! Message prefixes that identify specific error conditions. No other code may inspect an error's
+//! text.
 //!
 //! Released servers report these conditions in this way, and released error types have no room for another field or
 //! variant. Each text is therefore a part of the protocol, and must not change. Give a new condition a code instead.
 
 use std::fmt;
 
-/// A condition. It displays as the words with which its message starts.
+/// A prefix of an error message that identifies a condition. `Display` writes the prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Mark(&'static str);
 
@@ -21,7 +22,7 @@ impl Mark {
     pub const FORKED: Self = Self("the chain has forked: ");
     pub const CHANGED: Self = Self("the file changed while it was read");
 
-    /// Whether a message has this mark.
+    /// Returns true if `message` starts with this mark.
     pub fn is_on(self, message: &str) -> bool {
         message.starts_with(self.0)
     }

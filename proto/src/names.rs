@@ -81,11 +81,13 @@ fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
             found,
         })
     };
+
     let allowed =
         |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_' | '.');
     if let Some(found) = text.chars().find(|&c| !allowed(c)) {
         return refused(found);
     }
+
     // A single trailing dot is allowed and makes the name absolute.
     let parts = || text.strip_suffix('.').unwrap_or(text).split('.');
     if parts().any(str::is_empty) {
@@ -94,6 +96,7 @@ fn check_host(kind: &'static str, text: &str) -> Result<(), NameError> {
     if parts().any(|part| part.starts_with('-')) {
         return refused('-');
     }
+
     match parts()
         .next_back()
         .filter(|last| last.bytes().all(|b| b.is_ascii_digit()))
@@ -220,6 +223,7 @@ mod tests {
             BucketName::new("Blocks"),
             Err(NameError::Character { found: 'B', .. })
         ));
+
         assert!(ObjectName::new("a/b c/日本.blk").is_ok());
         assert!(matches!(
             ObjectName::new("a\nb"),

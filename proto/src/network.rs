@@ -17,14 +17,14 @@ pub const MAX_PROBED: usize = 32;
 /// Maximum number of links that a finding names.
 const MAX_NAMED: usize = 6;
 
-/// What a connection has measured.
+/// Measurements of the network path that a connection uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Path {
     /// The shortest round trip in microseconds. It is 0 on loopback.
     pub round_trip_us: u64,
     /// The average of the latest round trips in microseconds.
     pub recent_round_trip_us: u64,
-    /// Lost bytes per million that were sent in the last minutes.
+    /// Bytes lost per million bytes sent, over the last few minutes.
     pub loss_ppm: u32,
     /// The largest IP packet that is known to pass, in bytes.
     pub mtu: u16,
@@ -57,7 +57,7 @@ pub struct Link {
     pub from: String,
     /// The node that it connects to.
     pub to: String,
-    /// `None` if the link is broken.
+    /// Measurements of the link, or `None` if the link is broken.
     pub path: Option<Path>,
 }
 
@@ -109,6 +109,8 @@ impl NetworkStatus {
         status
     }
 
+    /// Groups the nodes into sites: the connected components of the links whose round trip is below
+    /// `SAME_SITE`.
     fn sites(&self) -> Vec<BTreeSet<String>> {
         let mut sites: Vec<BTreeSet<String>> = Vec::new();
         let mut merge = |nodes: &[&String]| {
@@ -119,6 +121,7 @@ impl NetworkStatus {
                 .collect();
             sites.push(site);
         };
+
         for Link { from, to, path } in &self.links {
             match path {
                 Some(path) if path.is_between_sites() => {
@@ -128,6 +131,7 @@ impl NetworkStatus {
                 None => {}
             }
         }
+
         sites.sort();
         sites
     }
@@ -144,7 +148,7 @@ impl NetworkStatus {
         self.links.iter().filter(is_shown).collect()
     }
 
-    /// Returns how many of `nodes` have no broken link with `node`, which counts itself.
+    /// Counts the members of `nodes` that have no broken link with `node`, including `node` itself.
     pub fn linked(&self, node: &str, nodes: &BTreeSet<String>) -> usize {
         let broken = self.broken();
         nodes
@@ -153,7 +157,8 @@ impl NetworkStatus {
             .count()
     }
 
-    /// Returns the nodes that each reach `quorum` of the returned nodes, as voters that all exchange messages must.
+    /// Returns the largest subset of `nodes` in which every node reaches at least `quorum` members.
+    /// Voters that all exchange messages need such a subset to make progress.
     pub fn core(&self, mut nodes: BTreeSet<String>, quorum: usize) -> BTreeSet<String> {
         while let Some(cut_off) = nodes
             .iter()
@@ -165,6 +170,7 @@ impl NetworkStatus {
         nodes
     }
 
+    /// Returns the pairs of nodes whose link is broken in at least one direction.
     fn broken(&self) -> BTreeSet<(&str, &str)> {
         self.links
             .iter()
@@ -197,6 +203,7 @@ impl NetworkStatus {
         let critical = Some(Vec::from_iter(sites).join(", or that of "))
             .filter(|sites| !sites.is_empty())
             .map(|sites| format!("losing the site of {sites} would stop {}", checks.service));
+
         let routing = "these nodes are running; check the routes and firewalls between them, for UDP in both directions";
         let failures = [
             (self.describe_broken(), routing),
@@ -243,6 +250,7 @@ mod tests {
                 path,
             }
         });
+
         NetworkStatus::new(links.collect(), |site| site.len() > 1)
     }
 
@@ -254,6 +262,7 @@ mod tests {
     fn only_a_network_of_several_sites_has_critical_sites() {
         assert_eq!(mesh("a1 a2 a3", &[]).findings(&STORE_NETWORK), []);
         assert_eq!(mesh("a1 b1 c1", &[]).findings(&STORE_NETWORK), []);
+
         let lopsided = mesh("a1 b1 a2", &[]);
         assert_eq!(
             lopsided.findings(&STORE_NETWORK)[0].what,
@@ -269,6 +278,7 @@ mod tests {
             network.findings(&CHAIN_NETWORK)[0].what,
             "no connection between a and b"
         );
+
         assert_eq!(network.core(set("a b c d"), 3), set("a b c d"));
         assert_eq!(network.core(set("b c d"), 3), set("b c d"));
         assert_eq!(network.core(set("a b c"), 3), set(""));

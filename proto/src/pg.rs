@@ -161,6 +161,7 @@ mod tests {
             let chunk = ChunkId(id);
             let pg = PgId::of(&chunk, bits);
             prop_assert!(u64::from(pg.0) < 1 << bits);
+
             let (low, high) = pg.range(bits);
             prop_assert!(low <= chunk && chunk <= high);
             prop_assert_eq!(PgId::of(&low, bits), pg);

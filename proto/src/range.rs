@@ -30,12 +30,13 @@ impl Range {
     pub fn cut(&self) -> Vec<Self> {
         let low = head(&self.low);
         let high = head(&self.high);
-        // Ids are hashes, so 64 bits are enough to split by. A range that is equal in them is not worth
-        // splitting.
+        // Ids are hashes, so the first 64 bits are enough to split by. A range whose ends barely
+        // differ in those bits is not worth splitting.
         let width = (high - low) / u64::from(PARTS);
         if width == 0 {
             return vec![self.clone()];
         }
+
         let begin = |part: u64| ChunkId(with_head(low + part * width, 0));
         let parts = u64::from(PARTS);
         let part = |i: u64| Self {
@@ -51,11 +52,13 @@ impl Range {
     }
 }
 
+/// Returns the first 64 bits of `id`, big-endian.
 fn head(id: &ChunkId) -> u64 {
     id.0.first_chunk()
         .map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 
+/// Builds an id from its first 64 bits, and fills the remaining bytes with `rest`.
 fn with_head(head: u64, rest: u8) -> [u8; 32] {
     let mut id = [rest; 32];
     id[..8].copy_from_slice(&head.to_be_bytes());
@@ -79,6 +82,7 @@ impl RangeSum {
         hasher.update(b"wmall.range.v1");
         hasher.update(&chunk.0);
         let hash = hasher.finalize();
+
         let part = hash
             .as_bytes()
             .first_chunk::<16>()
@@ -138,9 +142,11 @@ mod tests {
             let (low, high) = (low.min(high), low.max(high));
             let pool = PoolId(1);
             let whole = Range { pool, low: ChunkId(with_head(low, 0)), high: ChunkId(with_head(high, 0xff)) };
+
             let parts = whole.cut();
             prop_assert_eq!(parts[0].low, whole.low);
             prop_assert_eq!(parts[parts.len() - 1].high, whole.high);
+
             let chunk = ChunkId(id);
             let holding = parts.iter().filter(|r| r.low <= chunk && chunk <= r.high).count();
             let inside = whole.low <= chunk && chunk <= whole.high;
@@ -154,6 +160,7 @@ mod tests {
                 ids.iter().for_each(|id| sum.add(&ChunkId(*id)));
                 sum
             };
+
             let before = sum(&ids);
             ids.reverse();
             prop_assert_eq!(sum(&ids), before);

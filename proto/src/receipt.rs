@@ -105,6 +105,7 @@ pub fn sign_together(
     let Some(first) = receipts.first() else {
         return Vec::new();
     };
+
     let leaves: Vec<Vec<u8>> = receipts.iter().map(Receipt::leaf_bytes).collect();
     let signatures = first.signer(cluster).sign(&leaves, key);
     let signed = |(receipt, signature): (&Receipt, _)| SignedReceipt {
@@ -184,12 +185,14 @@ mod tests {
         let (cluster, receipt) = sample();
         let hash = |bytes: &[u8]| crate::ids::to_hex(blake3::hash(bytes).as_bytes());
         assert_eq!(hash(&receipt.leaf_bytes()), LEAF);
+
         let batch: Vec<Receipt> = (0..5).map(|slot| Receipt { slot, ..receipt }).collect();
         let signed = sign_together(&batch, &cluster, &key());
         assert_eq!(
             crate::ids::to_hex(&signed[0].signature.signature),
             SIGNATURE
         );
+
         let bytes: Vec<u8> = signed
             .iter()
             .flat_map(|s| codec::encode(&s.signature))
@@ -217,11 +220,13 @@ mod tests {
             |r| r.digest[0] += 1,
             |r| r.length += 1,
         ];
+
         for count in 1..=MAX_BATCH {
             let batch: Vec<Receipt> = (0..count as u32)
                 .map(|length| Receipt { length, ..receipt })
                 .collect();
             let signed = sign_together(&batch, &cluster, &key());
+
             for (one, receipt) in signed.iter().zip(&batch) {
                 assert_eq!(
                     (one.receipt, one.verify(&cluster, &public)),
@@ -230,6 +235,7 @@ mod tests {
                 );
                 assert_eq!(one.signed_root(&cluster), signed[0].signed_root(&cluster));
                 assert_eq!(one.verify(&ClusterId([8; 16]), &public), Err(BadReceipt));
+
                 for change in changes {
                     let mut forged = one.clone();
                     change(&mut forged.receipt);
@@ -237,6 +243,7 @@ mod tests {
                 }
             }
         }
+
         assert_eq!(
             receipt.sign(&cluster, &key()),
             sign_together(&[receipt], &cluster, &key())[0]
@@ -249,6 +256,7 @@ mod tests {
         let public = VerificationKey::from(&key());
         let batch: Vec<Receipt> = (0..6).map(|slot| Receipt { slot, ..receipt }).collect();
         let signed = sign_together(&batch, &cluster, &key());
+
         for (number, one) in signed.iter().enumerate() {
             for depth in 0..one.signature.path.len() {
                 let mut forged = one.clone();
@@ -261,6 +269,7 @@ mod tests {
                     Err(BadReceipt),
                     "{number}, {depth}"
                 );
+
                 if one.signature.path[depth].is_some() {
                     forged.signature.path[depth] = None;
                     assert_eq!(
@@ -270,6 +279,7 @@ mod tests {
                     );
                 }
             }
+
             let mut of_another = one.clone();
             of_another.signature = signed[(number + 1) % signed.len()].signature;
             assert_eq!(of_another.verify(&cluster, &public), Err(BadReceipt));
@@ -283,6 +293,7 @@ mod tests {
         let public = VerificationKey::from(&key());
         let batch: Vec<Receipt> = (0..2).map(|slot| Receipt { slot, ..receipt }).collect();
         let own = sign_together(&batch, &cluster, &key());
+
         // The key is the same, as it would be if a disk's identity were copied.
         for other in [
             Receipt {
@@ -310,6 +321,7 @@ mod tests {
         let together = sign_together(&[receipt; MAX_BATCH], &cluster, &key())[0]
             .clone()
             .into_proof();
+
         for (width, digests, proof) in [(MAX_WIDTH, MAX_WIDTH, alone), (MAX_COPIES, 0, together)] {
             let receipts = vec![proof; usize::from(width)];
             let digests = vec![[1; 32]; usize::from(digests)];
@@ -320,6 +332,7 @@ mod tests {
                 digests,
                 receipts,
             };
+
             let bytes = codec::encode(&chunk).len() * MAX_PIECES_PER_COMMIT;
             assert!(
                 bytes + 4096 < codec::MAX_MESSAGE,

@@ -69,18 +69,20 @@ pub const SEALED_BUCKETS: u32 = 6;
 pub const CLIENT_ATTRIBUTES: u32 = 7;
 /// The first level at which a replaced version is not charged for the chunks that its successor shares.
 pub const SHARED_VERSIONS: u32 = 7;
-/// The first level at which a restore holds access, and merges the revocations that the data nodes know.
+/// The first level at which a metadata restore suspends access keys and public buckets, and merges
+/// the revocations known to the data nodes.
 pub const GUARDED_RESTORES: u32 = 7;
 /// The first level at which followers forward calls, and the leader measures the links between nodes.
 pub const WIDE_AREA: u32 = 7;
-/// The first level with moves between pools, lifecycle rules, reports of mirrors and imported access keys.
+/// The first level with moves between pools, lifecycle rules, mirror reports and imported access
+/// keys.
 pub const LIFECYCLE: u32 = 7;
 /// The first level with versioning, locks, tags, CORS and rights by prefix.
 pub const VERSIONS: u32 = 7;
 /// The first level at which followers forward join requests. Internal and unstable.
 #[doc(hidden)]
 pub const FORWARDED_JOINS: u32 = 8;
-/// The first level at which copies keep their origins, and repair lost files.
+/// The first level at which copied objects record their origin, and a copy can repair a lost file.
 /// Internal and unstable.
 #[doc(hidden)]
 pub const WHOLE_COPIES: u32 = 8;
@@ -88,8 +90,8 @@ pub const WHOLE_COPIES: u32 = 8;
 /// Internal and unstable.
 #[doc(hidden)]
 pub const WALL_CLOCK: u32 = 8;
-/// The first level at which expiry waits for mirrors, and is an event.
-/// Internal and unstable.
+/// The first level at which lifecycle expiry waits for mirrors and records an event. Internal and
+/// unstable.
 #[doc(hidden)]
 pub const GUARDED_EXPIRY: u32 = 8;
 /// The first level at which an undelete removes delete markers, and needs no quota.
@@ -100,8 +102,8 @@ pub const MARKER_UNDO: u32 = 8;
 /// Internal and unstable.
 #[doc(hidden)]
 pub const LIFECYCLE_TEXT: u32 = 8;
-/// The first level with the history of usage, and with data nodes' activity.
-/// Internal and unstable.
+/// The first level with usage history and the activity counters of data nodes. Internal and
+/// unstable.
 #[doc(hidden)]
 pub const INSIGHT: u32 = 8;
 
@@ -154,6 +156,7 @@ impl Release {
         if (self.oldest_level..=self.newest_level).contains(&level) {
             return Ok(());
         }
+
         let Self {
             version,
             oldest_level,
@@ -215,6 +218,7 @@ mod tests {
                 .zip(1..)
                 .all(|((level, _), number)| *level == number)
         );
+
         let release = Release {
             version: "0.3.0".into(),
             oldest_level: 2,
@@ -225,6 +229,7 @@ mod tests {
                 .check(&"data-1", level)
                 .map_err(|error| (error.code, error.hint))
         };
+
         assert_eq!((judge(2), judge(4)), (Ok(()), Ok(())));
         assert!(
             judge(5).is_err_and(

@@ -1,4 +1,4 @@
-//! What a name points to, and conditions on that.
+//! The result of resolving an object name, and preconditions on the file that a name points to.
 
 use bincode::{Decode, Encode};
 

@@ -63,6 +63,7 @@ impl Scheme {
                     && u16::from(data) + u16::from(parity) <= u16::from(MAX_WIDTH)
             }
         };
+
         if fine {
             Ok(self)
         } else {
@@ -147,6 +148,7 @@ impl FromStr for Scheme {
     fn from_str(text: &str) -> Result<Self, SchemeError> {
         let malformed = || SchemeError::Malformed(text.chars().take(40).collect());
         let number = |t: &str| t.parse::<u8>().map_err(|_| malformed());
+
         let scheme = if let Some(rest) = text.strip_prefix("rs:") {
             let (data, parity) = rest.split_once('+').ok_or_else(malformed)?;
             Self::ReedSolomon {
@@ -159,6 +161,7 @@ impl FromStr for Scheme {
                 copies: number(copies)?,
             }
         };
+
         scheme.validate()
     }
 }
@@ -201,6 +204,7 @@ mod tests {
             );
             assert_eq!(scheme.to_string(), text);
         }
+
         for text in [
             "",
             "x",

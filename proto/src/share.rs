@@ -69,6 +69,7 @@ impl Bounds {
         if own > self.most {
             return Err(Refusal::Own);
         }
+
         let open = if own <= self.first {
             self.room
         } else {
@@ -77,6 +78,7 @@ impl Bounds {
         if standing.room.saturating_add(amount) <= open {
             return Ok(ShareKind::Room);
         }
+
         if privileged && standing.reserve.saturating_add(amount) <= self.reserve {
             return Ok(ShareKind::Reserve);
         }
@@ -154,6 +156,7 @@ impl<K: Ord + Clone> Ledger<K> {
                 reserve: amount,
             },
         };
+
         self.record(who, taken);
         Ok(taken)
     }
@@ -181,6 +184,7 @@ impl<K: Ord + Clone> Ledger<K> {
     pub fn give(&mut self, who: &K, taken: Taken) {
         lower(&mut self.all.room, taken.room);
         lower(&mut self.all.reserve, taken.reserve);
+
         if let Some(own) = self.holders.get_mut(who) {
             lower(own, taken.total());
             if *own == 0 {
@@ -222,6 +226,7 @@ mod tests {
             Err(Refusal::All),
             "what is kept is for those who begin"
         );
+
         assert_eq!(admit(50, 60, 0, false, 10), Ok(ShareKind::Room));
         assert_eq!(
             admit(0, 70, 0, false, 10),
@@ -229,6 +234,7 @@ mod tests {
             "the first ten are free"
         );
         assert_eq!(admit(0, 70, 0, false, 11), Err(Refusal::All));
+
         assert_eq!(admit(5, 96, 0, false, 5), Err(Refusal::All));
         assert_eq!(admit(5, 96, 0, true, 5), Ok(ShareKind::Reserve));
         assert_eq!(
@@ -237,6 +243,7 @@ mod tests {
             "the reserve comes last"
         );
         assert_eq!(admit(0, 100, 16, true, 5), Err(Refusal::All));
+
         assert_eq!(admit(58, 0, 0, true, 5), Err(Refusal::Own), "for everybody");
         assert_eq!(admit(u64::MAX, 0, 0, true, u64::MAX), Err(Refusal::Own));
     }
@@ -250,6 +257,7 @@ mod tests {
         ) {
             let mut ledger = Ledger::new(BOUNDS);
             let mut taken: Vec<(u8, Taken)> = Vec::new();
+
             for (who, amount, gives) in acts {
                 if gives && !taken.is_empty() {
                     let (who, back) = taken.swap_remove(amount as usize % taken.len());
@@ -257,6 +265,7 @@ mod tests {
                 } else if let Ok(new) = ledger.take(&who, false, amount) {
                     taken.push((who, new));
                 }
+
                 let sum = |of: u8| taken.iter().filter(|(w, _)| *w == of).map(|(_, t)| t.total()).sum::<u64>();
                 for who in 0..2 {
                     prop_assert_eq!(ledger.standing(&who).own, sum(who));
@@ -266,6 +275,7 @@ mod tests {
                 prop_assert!(BOUNDS.admit(ledger.standing(&9), false, BOUNDS.first).is_ok());
                 prop_assert!(BOUNDS.admit(ledger.standing(&9), true, BOUNDS.reserve).is_ok());
             }
+
             for (who, back) in taken {
                 ledger.give(&who, back);
             }

@@ -1,4 +1,5 @@
-//! Rights that a bucket gives to the callers of gateways, in addition to their scopes, and its other settings for gateways.
+//! Bucket settings for gateways, including the rights that a bucket grants to callers in addition
+//! to their scopes.
 
 use std::collections::BTreeSet;
 
@@ -79,9 +80,10 @@ impl Permission {
 /// Permissions on the objects with a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Right {
-    /// The user whose access keys have the right. Unset for anyone, also without a key.
+    /// The user whose access keys have the right. Unset if everyone has the right, including
+    /// anonymous callers.
     pub user: Option<NodeName>,
-    /// The start of the names that the right covers.
+    /// Prefix of the names that the right covers.
     pub prefix: String,
     /// Whether the name, or the prefix of a listing, must equal `prefix`.
     pub is_exact: bool,
@@ -113,6 +115,7 @@ impl std::fmt::Display for Right {
             self.prefix,
             if self.is_exact { " --exact" } else { "" }
         )?;
+
         self.permissions
             .iter()
             .try_for_each(|permission| write!(f, " {}", permission.as_str()))
@@ -126,18 +129,18 @@ pub struct PublicBlock {
     pub rejects_public: bool,
     /// The bucket does not count as public.
     pub ignores_public: bool,
-    /// No right can be given to anyone.
+    /// Rights for everyone (`--anyone`) cannot be granted.
     pub rejects_rights: bool,
-    /// Rights for anyone have no effect.
+    /// Existing rights for everyone (`--anyone`) have no effect.
     pub ignores_rights: bool,
 }
 
 /// Who may use a bucket without a scope.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Sharing {
-    /// The rights.
+    /// Rights that the bucket grants.
     pub rights: Vec<Right>,
-    /// The guards, if they are configured.
+    /// Guards against public access, if they are configured.
     pub block: Option<PublicBlock>,
 }
 
@@ -151,7 +154,7 @@ pub enum Document {
     Tags,
     /// The policy from which the rights were derived. Any other change of the rights removes it.
     Policy,
-    /// The last lifecycle configuration of an S3 client. The rules may have changed since.
+    /// The lifecycle configuration that an S3 client last wrote. The rules may have changed since.
     /// Internal and unstable.
     #[doc(hidden)]
     Lifecycle,
@@ -168,7 +171,8 @@ pub enum Setting {
     Tags(Option<String>),
     /// Replaces all rights, and [`Document::Policy`].
     Policy(Vec<Right>, Option<String>),
-    /// Replaces the right with the same user and prefix. Without permissions, removes it.
+    /// Replaces the right that has the same user and prefix. An empty set of permissions removes
+    /// that right.
     Right(Right),
     /// Sets or removes the guards against public access.
     PublicBlock(Option<PublicBlock>),

@@ -271,6 +271,7 @@ impl StopView {
         let unreadable = |counts: &GradeCounts| counts.unavailable + counts.lost;
         let chunks = unreadable(&self.without).saturating_sub(unreadable(&self.now));
         let groups = self.refusing.saturating_sub(self.refusing_now);
+
         match (chunks, groups) {
             (0, 0) => None,
             (0, groups) => Some(format!("{groups} placement groups would reject writes")),

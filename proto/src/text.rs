@@ -7,6 +7,7 @@ pub fn decode(bytes: &[u8]) -> Option<String> {
         let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
         text.ok().filter(|_| rest.is_empty())
     };
+
     match bytes {
         [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes),
         [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes),
@@ -51,6 +52,7 @@ mod tests {
         ] {
             assert_eq!(decode(bytes).as_deref(), Some("k\u{e9}"), "{bytes:?}");
         }
+
         assert_eq!((decode(b"\xff\xfek"), decode(b"k\xe9")), (None, None));
     }
 
@@ -60,6 +62,7 @@ mod tests {
         for text in [format!("0x{}", "AB".repeat(32)), format!(" {id}\r\n")] {
             assert_eq!(text.parse(), Ok(id), "{text}");
         }
+
         assert_eq!(
             format!("0X{}", "01".repeat(16)).parse(),
             Ok(Incarnation([1; 16]))

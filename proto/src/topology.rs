@@ -11,13 +11,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::address::Address;
-// Re-exported for compatibility with the first release.
 use crate::codec::{self, CodecError};
 use crate::identity::Revocation;
 use crate::ids::{ChunkId, DiskId, Incarnation, PoolId};
 use crate::names::{NodeName, PoolName, ZoneName};
 use crate::pg::{PgId, PgKey, PgRow};
 use crate::pool::Pool;
+// Re-exported for compatibility with the first release.
 pub use crate::{address::MetadataAddress, ids::ClusterId};
 
 /// Maximum number of disks per node, counting every disk name that it has registered and that was not
@@ -217,12 +217,14 @@ impl Topology {
         if changes.base != self.version || !changes.rows.iter().all(|(group, _)| has(group)) {
             return false;
         }
+
         for ((pool, pg), row) in changes.rows {
             let table = self.pools.get_mut(&pool);
             if let Some(there) = table.and_then(|t| t.rows.get_mut(pg.0 as usize)) {
                 *there = row;
             }
         }
+
         if let Some(MapRest {
             disks,
             nodes,
@@ -235,6 +237,7 @@ impl Topology {
             self.members = members;
             self.revoked = revoked;
         }
+
         self.version = changes.version;
         true
     }
@@ -332,6 +335,7 @@ mod tests {
     fn largest(width: usize) -> Topology {
         let mut map = Topology::empty();
         map.version = u64::MAX;
+
         let mut left = MAX_ROWS_BYTES / row_bytes(width);
         let mut moving = MAX_MOVING;
         let pool_named = |id: u16, pg_bits: u8| Pool {
@@ -342,9 +346,11 @@ mod tests {
             },
             pg_bits,
         };
+
         while left > 0 {
             let bits = left.ilog2().min(u32::from(crate::pg::MAX_PG_BITS)) as u8;
             left -= 1 << bits;
+
             let row = |_| {
                 let mut row = PgRow::new(vec![DiskId(1); width]);
                 row.dirty_at = vec![Some(u64::MAX); width];
@@ -359,6 +365,7 @@ mod tests {
                 row
             };
             let rows = (0..1u32 << bits).map(row).collect();
+
             let id = map.pools.len() as u16 + 1;
             map.pools.insert(
                 PoolId(id),
@@ -368,6 +375,7 @@ mod tests {
                 },
             );
         }
+
         for i in 0..MAX_DISKS {
             let zone = ZoneName::new(format!("{i:063}")).unwrap();
             let address: Address = format!("{i:0253}:65535").replace('0', "a").parse().unwrap();
@@ -379,6 +387,7 @@ mod tests {
                 maintenance_until_ms: Some(u64::MAX),
             };
             map.nodes.insert(name(i), info);
+
             let id = DiskId(i as u32);
             let disk = DiskInfo {
                 id,
@@ -398,6 +407,7 @@ mod tests {
             };
             map.disks.insert(id, disk);
         }
+
         let revoked = |i| Revocation {
             actor: Actor {
                 role: Role::Data,
@@ -407,6 +417,7 @@ mod tests {
             at_ms: u64::MAX,
         };
         map.revoked = (0..MAX_REVOKED).map(revoked).collect();
+
         map
     }
 
@@ -429,6 +440,7 @@ mod tests {
                 level: crate::capacity::CapacityLevel::Safe,
                 upload_grace_ms: u64::MAX,
             };
+
             let answer: Result<Response, RpcError> = Ok(Response::Heartbeat(reply));
             let bytes = codec::encode(&answer);
             assert!(
@@ -436,6 +448,7 @@ mod tests {
                 "{} bytes with rows of {width}",
                 bytes.len()
             );
+
             let back: Result<Response, RpcError> = codec::decode(&bytes).unwrap();
             let Ok(Response::Heartbeat(reply)) = back else {
                 panic!("another answer")

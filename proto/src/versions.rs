@@ -1,7 +1,7 @@
 //! Versioning, locks and tags of objects. They require feature level [`VERSIONS`](crate::release::VERSIONS).
 //!
-//! A noncurrent version is a removed version that does not expire, and has the same number. Deleting it starts the bucket's
-//! undelete period.
+//! A noncurrent version is stored as a removed version that never expires, under the same version
+//! number. Deleting a noncurrent version starts the bucket's undelete period.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,7 +28,8 @@ pub type Tags = BTreeMap<String, String>;
 ///
 /// # Errors
 ///
-/// `OutOfBounds` past a limit.
+/// Fails with `OutOfBounds` if a limit is exceeded, a key is empty, or a tag contains a control
+/// character.
 pub fn check_tags(tags: &Tags, limit: usize) -> Result<(), RpcError> {
     let fits = |text: &str, most| text.chars().count() <= most && !text.contains(char::is_control);
     if tags.len() <= limit
@@ -38,6 +39,7 @@ pub fn check_tags(tags: &Tags, limit: usize) -> Result<(), RpcError> {
     {
         return Ok(());
     }
+
     let reason = format!(
         "at most {limit} tags are allowed, with keys of 1 to 128 and values of up to 256 printable characters"
     );
@@ -109,14 +111,14 @@ impl LockMode {
 /// A time until which a version cannot be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct Retention {
-    /// Who can end it early.
+    /// Who can end the retention early.
     pub mode: LockMode,
-    /// Its end, in milliseconds since the Unix epoch.
+    /// End of the retention, in milliseconds since the Unix epoch.
     pub until_ms: u64,
 }
 
 impl Retention {
-    /// Returns whether the retention binds a caller at `now_ms`.
+    /// Returns true if the retention is still in force at `now_ms` and the caller cannot bypass it.
     pub fn binds(&self, now_ms: u64, bypasses_governance: bool) -> bool {
         now_ms < self.until_ms && !(bypasses_governance && self.mode == LockMode::Governance)
     }
@@ -132,7 +134,8 @@ pub struct ObjectLock {
 }
 
 impl ObjectLock {
-    /// Adds the bucket's retention, if that ends later.
+    /// Returns the effective lock, whose retention is the object's or the bucket's, whichever ends
+    /// later.
     pub fn with_bucket(self, rules: &BucketRules, object: &ObjectRecord) -> Self {
         let until_ms = object
             .modified_ms
@@ -142,6 +145,7 @@ impl ObjectLock {
             mode: LockMode::Compliance,
             until_ms,
         });
+
         Self {
             retention: self
                 .retention
@@ -156,9 +160,9 @@ impl ObjectLock {
 /// The retention of a new version that has none of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct DefaultRetention {
-    /// Who can end it early.
+    /// Who can end the retention early.
     pub mode: LockMode,
-    /// Its length in milliseconds.
+    /// Length of the retention in milliseconds.
     pub period_ms: u64,
 }
 
@@ -201,7 +205,8 @@ pub struct Properties {
     pub tags: Tags,
     /// The object's lock. The bucket must be [`Versioning::Locking`].
     pub lock: ObjectLock,
-    /// The layout of a multipart object, or nothing. The metadata nodes do not interpret it.
+    /// The encoded part layout of a multipart object. Empty for other objects. The metadata nodes
+    /// do not interpret it.
     pub parts: Vec<u8>,
 }
 
@@ -210,7 +215,7 @@ impl Properties {
     ///
     /// # Errors
     ///
-    /// `OutOfBounds` past a limit.
+    /// Fails with `OutOfBounds` if the list of parts is too long or the tags are invalid.
     pub fn check(&self, size: u64) -> Result<(), RpcError> {
         // A part has at least 5 MiB, and its size and checksum take up to 40 bytes.
         if self.parts.len() as u64
@@ -221,6 +226,7 @@ impl Properties {
                 "the list of parts is too long for the object",
             ));
         }
+
         check_tags(&self.tags, MAX_TAGS)
     }
 }
@@ -261,7 +267,7 @@ pub enum VersionChange {
     /// Deletes the version, so that the previous one may become current. Without a version id, a bucket with versioning
     /// gets a delete marker instead.
     Delete {
-        /// What the version must meet.
+        /// Precondition that the version must meet.
         condition: Condition,
         /// Whether to override a retention in governance mode.
         bypass: bool,
@@ -307,7 +313,7 @@ pub struct Expiry {
 /// The version that a write has added, changed or deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct VersionOutcome {
-    /// `None` in a bucket without versioning.
+    /// Id of the version, or `None` in a bucket without versioning.
     pub id: Option<VersionId>,
     /// Whether the version is a delete marker.
     pub is_marker: bool,
@@ -318,13 +324,14 @@ pub struct VersionOutcome {
 /// What the metadata nodes know about a version besides its content and attributes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct VersionInfo {
-    /// `None` in a bucket without versioning.
+    /// Id of the version, or `None` in a bucket without versioning.
     pub id: Option<VersionId>,
-    /// The lock includes the bucket's retention. The parts are returned only on request.
+    /// Tags, lock and parts. The lock includes the bucket's retention, and the parts are returned
+    /// only on request.
     pub properties: Properties,
     /// When a current object will expire.
     pub expiry: Option<Expiry>,
-    /// The pool to which the version has moved, if that is not its bucket's.
+    /// The pool to which the version has moved, if it differs from the bucket's pool.
     pub moved_to: Option<PoolName>,
 }
 
@@ -376,7 +383,7 @@ pub struct VersionEntry {
     pub version: VersionId,
     /// Whether the name has no later version.
     pub is_latest: bool,
-    /// What the entry is.
+    /// Whether the entry is an object, a delete marker or a common prefix.
     #[serde(flatten)]
     pub kind: VersionKind,
 }
@@ -387,14 +394,14 @@ pub struct VersionEntry {
 pub enum VersionKind {
     /// A version with content.
     Object {
-        /// Its file, size and time.
+        /// File id, size and modification time of the version.
         #[serde(flatten)]
         record: ObjectRecord,
-        /// Its ETag, if one is stored.
+        /// ETag of the version, if one is stored.
         etag: Option<String>,
-        /// Its lock, with the bucket's retention.
+        /// Lock of the version, including the bucket's retention.
         lock: ObjectLock,
-        /// The pool to which it has moved, if that is not its bucket's.
+        /// The pool to which the version has moved, if it differs from the bucket's pool.
         moved_to: Option<PoolName>,
     },
     /// A record that the object was deleted.

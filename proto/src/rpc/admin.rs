@@ -248,7 +248,8 @@ pub enum NameCommand {
     Version(VersionRef, VersionChange),
 }
 
-/// What keeps an imported file alive. Times are milliseconds since the Unix epoch.
+/// A reference that protects an imported file from deletion. Times are milliseconds since the Unix
+/// epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Reference {
     /// An object. The name must be free or point to the same file. A bucket with retention rejects new

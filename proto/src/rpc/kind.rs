@@ -55,8 +55,8 @@ pub enum CallKind {
 }
 
 impl CallKind {
-    /// The call kinds of release 0.2.0. Use [`Self::EVERY`]: this cannot grow, because an array's length is part of its
-    /// type.
+    /// The call kinds of release 0.2.0. Use [`Self::EVERY`] instead. `ALL` cannot grow, because an
+    /// array's length is part of its type.
     pub const ALL: [Self; 42] = *Self::EVERY
         .first_chunk()
         .expect("no call kind is ever removed");

@@ -152,7 +152,7 @@ pub enum Response {
     ImportedKey(KeyGrant, ImportedKey),
     /// Response to [`NameCommand::Version`] and, with the commit, to [`MetadataRequest::StoreVersion`].
     Version(Option<CommitOutcome>, crate::versions::VersionOutcome),
-    /// Internal and unstable.
+    /// A data node's activity counters. Internal and unstable.
     #[doc(hidden)]
     Activity(crate::insight::ActivityCounters),
 }

@@ -189,7 +189,7 @@ pub enum Query {
         /// Number of the first chunk.
         first: u64,
     },
-    /// Returns a read grant for chunks whose file a restore has lost.
+    /// Returns a read grant for chunks whose file record was lost in a metadata restore.
     Salvage {
         /// Id of the file.
         file: FileId,
@@ -200,46 +200,48 @@ pub enum Query {
     Enforcement,
     /// Like [`Query::Bucket`], and also works for a sealed bucket.
     Keyring(BucketName),
-    /// Whether access keys and public buckets are on hold after a restore.
+    /// Returns whether access keys and public buckets are suspended after a metadata restore.
     AccessHeld,
-    /// The moves and the mirrors. A user gets those of the buckets that it may read.
+    /// Lists moves and mirrors. For a user, the result covers only the buckets that the user may
+    /// read.
     Upkeep,
-    /// What a move would do to the next objects of its bucket.
+    /// Previews a move for one page of the bucket's objects, starting at the cursor.
     MovePlan(MoveRequest, Cursor),
-    /// A bucket's lifecycle rules.
+    /// Returns a bucket's lifecycle rules.
     Lifecycle(BucketName),
-    /// Up to 1,000 imported access keys after this one.
+    /// Lists up to 1,000 imported access keys whose ids follow the given id.
     ImportedKeys(Option<KeyId>),
-    /// Looks up versions, as a [batch](super::batch). A single one comes with a full page of its chunk ids.
+    /// Looks up versions, as a [batch](super::batch). A lookup of a single version also returns a
+    /// full page of its chunk ids.
     Inspect {
-        /// The versions.
+        /// Versions to look up.
         versions: Vec<VersionRef>,
-        /// Whether a single version comes with its parts.
+        /// Whether a lookup of a single version also returns its parts.
         with_parts: bool,
     },
     /// Lists versions.
     Versions(VersionListing),
-    /// A bucket's versioning.
+    /// Returns a bucket's versioning state.
     Versioning(BucketName),
-    /// A bucket's rights.
+    /// Returns the rights that a bucket grants, and its guards against public access.
     Sharing(BucketName),
-    /// One of a bucket's documents.
+    /// Returns a document that is stored with a bucket, such as its CORS configuration.
     Document(BucketName, Document),
     /// Fails unless the caller has a permission on a name.
     Permits(BucketName, ObjectName, Permission),
     /// Like [`Query::File`], for the part with this number of a multipart upload.
     PartFile(BucketName, Multipart, u32),
-    /// The gateways with their traffic.
+    /// Lists the gateways and their traffic.
     Traffic,
-    /// Like [`Query::Events`], with the kinds that 0.3.0 cannot decode.
+    /// Like [`Query::Events`], but includes the event kinds that release 0.3.0 cannot decode.
     /// Internal and unstable.
     #[doc(hidden)]
     AllEvents { first: u64, limit: u32 },
-    /// What a rule would do to a bucket's next objects.
+    /// Previews a lifecycle rule for one page of a bucket's objects, starting at the cursor.
     /// Internal and unstable.
     #[doc(hidden)]
     RulePlan(BucketName, Box<LifecycleRule>, Cursor),
-    /// Like [`Query::Versions`], with everything that a copy needs.
+    /// Like [`Query::Versions`], but includes all the metadata needed to copy each version.
     /// Internal and unstable.
     #[doc(hidden)]
     VersionRecords(VersionListing),
@@ -247,8 +249,8 @@ pub enum Query {
     /// Internal and unstable.
     #[doc(hidden)]
     MirrorCoverage(BucketName),
-    /// The next files without a name that are in their undelete period.
-    /// Internal and unstable.
+    /// Lists one page of the unnamed files that are in their undelete period. Internal and
+    /// unstable.
     #[doc(hidden)]
     RemovedFiles(Cursor),
     /// One of the leader's reports for operators.
@@ -368,7 +370,7 @@ pub enum QueryReply {
     AccessHeld(bool),
     /// Response to [`Query::Upkeep`].
     Upkeep(Upkeep),
-    /// Response to [`Query::MovePlan`], and where to continue.
+    /// Response to [`Query::MovePlan`]: the plan for this page, and the cursor for the next page.
     MovePlan(MovePlan, Option<Cursor>),
     /// Response to [`Query::Lifecycle`].
     Lifecycle(Vec<LifecycleRule>),
@@ -386,13 +388,14 @@ pub enum QueryReply {
     Document(Option<String>),
     /// Response to [`Query::Traffic`].
     Traffic(Vec<crate::health::GatewayTraffic>),
-    /// Internal and unstable.
+    /// Response to `Query::RulePlan`, with the cursor for the next page. Internal and unstable.
     #[doc(hidden)]
     RulePlan(crate::lifecycle::RulePlan, Option<Cursor>),
-    /// Internal and unstable.
+    /// Response to `Query::VersionRecords`: the records, and whether more follow. Internal and
+    /// unstable.
     #[doc(hidden)]
     VersionRecords(Vec<crate::copies::VersionRecord>, bool),
-    /// Internal and unstable.
+    /// Response to `Query::MirrorCoverage`. Internal and unstable.
     #[doc(hidden)]
     MirrorCoverage(crate::copies::MirrorCoverage),
     /// Each file with the time at which it expires.

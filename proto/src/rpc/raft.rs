@@ -39,7 +39,8 @@ pub enum RaftRequest {
     Snapshot(Vec<u8>),
     /// Requests the receiver's incarnation and its knowledge of the cluster's membership.
     Hello,
-    /// A call that a follower forwards to its leader. The response is that of the call.
+    /// A call that a follower forwards to its leader. The leader replies with the forwarded call's
+    /// response.
     Forward(Vec<u8>),
     /// A join request that a follower forwards to its leader. Internal and unstable.
     #[doc(hidden)]

@@ -36,15 +36,17 @@ const PROVEN: u32 = 130;
 
 /// Any request.
 ///
-/// Both enums share one numbering of wire tags, defined by [`CallKind`]. A node therefore never mistakes a
-/// call meant for the other kind of node: it recognises the call, counts it and rejects it.
+/// `MetadataRequest` and `DataRequest` share one numbering of wire tags, defined by [`CallKind`]. A
+/// node therefore never misreads a call meant for the other kind of node: it recognises the call,
+/// counts it and rejects it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
     /// A request to a metadata node.
     Metadata(MetadataRequest),
     /// A request to a data node.
     Data(DataRequest),
-    /// A lookup of files whose response should come with read grants. Needs feature level 6, as do the next two.
+    /// A file lookup whose response should include read grants. Needs feature level 6, as do
+    /// `Granted` and `Proven`.
     Granting(MetadataRequest),
     /// A request to a data node, with one pass for each chunk that it names.
     Granted(Vec<Pass>, DataRequest),
@@ -403,6 +405,7 @@ impl Write {
             let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = commit;
             check_limit("chunks per commit", chunks.len(), MAX_COMMIT_CHUNKS)?;
         }
+
         Ok(match self {
             Self::Commit(request, commit) => MetadataRequest::Commit { request, commit },
             Self::Name(request, command) => MetadataRequest::Name { request, command },

@@ -54,6 +54,8 @@ pub fn blocking_on<T: Send + 'static>(
     }
 }
 
+/// Spawns `work`. This function is not generic, so Tokio's code for blocking tasks is compiled only
+/// once.
 fn start_blocking(runtime: &Handle, work: Work) -> JoinHandle<Box<dyn Any + Send>> {
     runtime.spawn_blocking(work)
 }

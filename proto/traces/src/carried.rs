@@ -23,6 +23,7 @@ impl Carried {
     /// Returns the context to send with a call made in `span`, or `None` if the call belongs to no request.
     pub fn by(span: &Span) -> Option<Self> {
         RequestTag::mark_sent();
+
         let found = sampled(span);
         let traced = found.map(|f| Self {
             trace: f.trace_id().to_bytes(),
@@ -63,6 +64,7 @@ impl Carried {
         bytes
     }
 
+    /// Makes `span` a child of the remote caller's span.
     pub(crate) fn continue_in(self, span: &Span) {
         let trace = TraceId::from_bytes(self.trace);
         let parent = SpanId::from_bytes(self.span);
@@ -73,6 +75,7 @@ impl Carried {
             true,
             TraceState::default(),
         );
+
         // Fails only if this process does not collect spans.
         let _ = span.set_parent(Context::new().with_remote_span_context(remote));
     }
@@ -83,6 +86,7 @@ fn sampled(span: &Span) -> Option<SpanContext> {
     if !sampling::is_collected() || span.metadata().is_none_or(|of| of.target() != TARGET) {
         return None;
     }
+
     let context = span.context();
     let found = context.span().span_context().clone();
     (found.is_valid() && found.is_sampled()).then_some(found)

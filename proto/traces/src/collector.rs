@@ -29,7 +29,8 @@ struct Http;
 #[async_trait]
 impl HttpClient for Http {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        // The last export of a process follows the shutdown of its runtime.
+        // Use a separate runtime, because the last export happens after the process's runtime has
+        // shut down.
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
@@ -77,6 +78,7 @@ pub(crate) fn send_to(collector: Option<SpanExporter>) {
         }
         Arc::new(collector)
     });
+
     *CURRENT_EXPORTER
         .lock()
         .unwrap_or_else(PoisonError::into_inner) = collector;

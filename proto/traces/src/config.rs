@@ -33,6 +33,7 @@ fn checked_collector<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Strin
     {
         return Ok(text);
     }
+
     Err(D::Error::custom(format!(
         "invalid collector address {text:?}: expected http://HOST:PORT, or an empty string to disable \
          traces"

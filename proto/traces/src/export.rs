@@ -71,6 +71,7 @@ where
     if has_value(DISABLED, "true") || has_value(EXPORTER, "none") {
         return None;
     }
+
     if let Some((variable, _)) = endpoint().filter(|(_, url)| needs_tls(url)) {
         eprintln!(
             "warning: {variable} is ignored, because traces cannot be sent over https://; use the http:// address \
@@ -80,6 +81,7 @@ where
     if !is_set_by_environment() && config.is_none() {
         return None;
     }
+
     let service = std::env::var(SERVICE_NAME)
         .ok()
         .filter(|name| !name.is_empty());
@@ -90,18 +92,21 @@ where
         .build();
     // The resource is set only once per process.
     let _ = PROCESS.set(resource.clone());
+
     let provider = SdkTracerProvider::builder()
         .with_batch_exporter(ForwardingExporter)
         .with_resource(resource);
     // Sampling has already happened: only sampled requests have spans.
     let provider = provider.with_sampler(Sampler::AlwaysOn);
     let tracer = PROVIDER.get_or_init(|| provider.build()).tracer("wmall");
+
     let config = config.cloned().unwrap_or_default();
     let _ = FIRST_COLLECTOR.set(config.collector.clone());
     if let Err(error) = collect(&config) {
         // Logging is not set up yet.
         eprintln!("traces are disabled: {error}");
     }
+
     let layer = tracing_opentelemetry::layer()
         .with_tracer(tracer)
         .with_location(false)
@@ -118,6 +123,7 @@ fn take(to: Option<SpanExporter>, share: f64) -> Result<(), String> {
     PROVIDER
         .get()
         .ok_or("tracing was disabled when this process started")?;
+
     SHARE.store(share.to_bits(), Ordering::Relaxed);
     COLLECTED.store(to.is_some(), Ordering::Relaxed);
     send_to(to);

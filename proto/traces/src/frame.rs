@@ -21,6 +21,7 @@ const MAX_LISTED: usize = 1000;
 static NEXT: AtomicU64 = AtomicU64::new(0);
 static OPEN: [Mutex<BTreeMap<u64, Step>>; SHARDS] = [const { Mutex::new(BTreeMap::new()) }; SHARDS];
 
+/// An entry of the frame table: a step that a task has entered and not yet left.
 #[derive(Clone)]
 struct Step {
     /// The tokio task, or `None` for the main future of the process.
@@ -60,6 +61,7 @@ impl Frame {
             place,
             since: Instant::now(),
         };
+
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         shard(number).insert(number, step);
         Self(number)
@@ -79,6 +81,7 @@ pub fn stacks() -> String {
         .collect();
     let mut listed: Vec<&Step> = open.values().take(MAX_LISTED).collect();
     listed.sort_by_key(|step| step.task);
+
     let mut lines = format!(
         "--- tasks: {} of {} steps in progress\n",
         listed.len(),
@@ -105,6 +108,7 @@ pub fn stacks() -> String {
             );
         }
     }
+
     lines
 }
 
@@ -123,6 +127,7 @@ mod tests {
             std::future::pending::<()>().await;
         });
         has_begun.await.unwrap();
+
         let text = stacks();
         let lines: Vec<&str> = text
             .lines()
@@ -137,6 +142,7 @@ mod tests {
                 "  read_piece with data-2"
             ]
         );
+
         task.abort();
         task.await.unwrap_err();
         assert_eq!(stacks(), "--- tasks: 0 of 0 steps in progress\n");

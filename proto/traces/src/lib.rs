@@ -47,6 +47,7 @@ pub fn begin(name: &str) -> Span {
     let traced =
         || tracing::debug_span!(target: TARGET, parent: &request, "request", otel.name = name);
     let (id, span) = start_request(name, traced);
+
     id.set_own();
     id.mark(&request);
     span.unwrap_or(request)
@@ -74,6 +75,7 @@ pub fn task(name: &'static str, disk: Option<&dyn Display>, group: Option<&dyn D
     let traced =
         || tracing::debug_span!(target: TARGET, parent: &request, "task", otel.name = name, %task);
     let (id, span) = start_request(name, traced);
+
     id.mark(&request);
     request::mark(&request, task);
     span.unwrap_or(request)
@@ -102,12 +104,15 @@ pub fn answer(name: &str, peer: &dyn Display, carried: Option<Carried>) -> (Span
     let Some(carried) = carried else {
         return (Span::none(), Span::none());
     };
+
     let id = carried.request();
     let request = tracing::error_span!(target: REQUESTS, "call", call = name, %peer, request = %id);
     id.mark(&request);
+
     if !(carried.is_traced() && sampling::is_collected()) {
         return (request, Span::none());
     }
+
     let span = tracing::debug_span!(
         target: TARGET, parent: &request, "answer", otel.name = name, otel.kind = "server", %peer
     );

@@ -68,6 +68,7 @@ impl RequestTag {
             let registry = dispatch.downcast_ref::<Registry>()?;
             Self::in_scope(registry.span(id)?.scope())
         };
+
         Span::current()
             .with_subscriber(find)
             .flatten()
@@ -111,6 +112,7 @@ mod tests {
         let subscriber = tracing_subscriber::registry().with(tracing_subscriber::fmt::layer());
         tracing::subscriber::with_default(subscriber, || {
             assert_eq!(RequestTag::current(), None);
+
             let id = RequestTag::new();
             let span = tracing::error_span!("call");
             id.mark(&span);
@@ -118,6 +120,7 @@ mod tests {
             let _deeper = tracing::error_span!("step").entered();
             assert_eq!(RequestTag::current(), Some(id));
         });
+
         assert_eq!(RequestTag([1; 16]).to_string(), "01".repeat(16));
     }
 }

@@ -14,6 +14,7 @@ const SAMPLER: &str = "OTEL_TRACES_SAMPLER";
 /// The sampler selected in the environment, if any. It overrides `share` in the settings.
 static NAMED_SAMPLER: LazyLock<Option<Box<dyn ShouldSample>>> =
     LazyLock::new(|| is_set(SAMPLER).then(|| Config::default().sampler));
+/// Whether this process currently exports spans to a collector.
 pub(crate) static COLLECTED: AtomicBool = AtomicBool::new(false);
 /// The sampling fraction, stored as the bits of an `f64`.
 pub(crate) static SHARE: AtomicU64 = AtomicU64::new(0);
@@ -24,6 +25,7 @@ pub(crate) fn is_sampled_request(name: &str, request: RequestTag) -> bool {
     if !is_collected() {
         return false;
     }
+
     let by_share = Sampler::TraceIdRatioBased(f64::from_bits(SHARE.load(Ordering::Relaxed)));
     let sampler = NAMED_SAMPLER.as_deref().unwrap_or(&by_share);
     let drawn = sampler.should_sample(

@@ -23,9 +23,11 @@ pub fn create_authority(folder: &Path, cluster: ClusterId) -> Result<Issuer, Aut
     if folder.join(CA_KEY_FILE).exists() || Issuer::exists(folder) {
         return Err(AuthorityError::Exists(folder.display().to_string()));
     }
+
     let key = KeyPair::generate()?;
     let params = ca_params(&format!("wmall {cluster}"), 1)?;
     let pem = params.self_signed(&key)?.pem();
+
     write_private(&folder.join(CA_KEY_FILE), key.serialize_pem().as_bytes())?;
     write_private(&folder.join(CA_FILE), pem.as_bytes())?;
     create_issuer(folder)
@@ -40,6 +42,7 @@ pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
             source,
         })
     };
+
     let pem = read(CA_FILE)?;
     let key = read(CA_KEY_FILE)?;
     let cluster = cluster_of(&pem).ok_or_else(|| IdentityError::Malformed {
@@ -47,18 +50,23 @@ pub fn create_issuer(folder: &Path) -> Result<Issuer, AuthorityError> {
         what: "wmall cluster CA certificate",
     })?;
     let ca = rcgen::Issuer::from_ca_cert_pem(&pem, KeyPair::from_pem(&key)?)?;
+
     let own = KeyPair::generate()?;
     let params = ca_params(&format!("wmall issuer {cluster}"), 0)?;
     let certificate = params.signed_by(&own, &ca)?.pem();
+
     Issuer::save(folder, &certificate, &own.serialize_pem())?;
     Issuer::load(folder)
 }
 
+/// Returns the parameters of a CA certificate that allows at most `below` levels of intermediate
+/// CAs under it.
 fn ca_params(name: &str, below: u8) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::new())?;
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(below));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+
     let now = SystemTime::now();
     params.not_before = (now - CLOCK_SKEW).into();
     params.not_after = (now + CA_LIFETIME).into();

@@ -68,6 +68,7 @@ pub async fn collect(
         each(&part);
         parts.push(part);
     }
+
     check_length(received, length)?;
     Ok(parts)
 }
@@ -77,6 +78,7 @@ pub fn check_length(received: usize, length: usize) -> Result<(), RpcError> {
     if received == length {
         return Ok(());
     }
+
     let what = if received > length {
         "at least"
     } else {

@@ -10,9 +10,10 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// Tolerated clock skew between peers. A certificate's validity starts this long before it is issued.
 pub(crate) const CLOCK_SKEW: Duration = Duration::from_millis(wmall_proto::clock::UPLOAD_SKEW_MS);
 
-/// File names in an identity directory. `CERT_FILE` holds the process's certificate followed by the issuer's.
+/// The file in an identity directory that holds the cluster CA's certificate.
 pub(crate) const CA_FILE: &str = "ca.pem";
 
+/// The process's certificate, followed by the issuer's.
 pub(crate) const CERT_FILE: &str = "cert.pem";
 
 /// The previous certificate, used while the newest one is not valid by the local clock.
@@ -20,6 +21,7 @@ pub(crate) const FORMER_FILE: &str = "cert.former.pem";
 
 pub(crate) const KEY_FILE: &str = "key.pem";
 
+/// Extracts the cluster id from the common name of a PEM-encoded CA certificate.
 pub(crate) fn cluster_of(pem: &str) -> Option<ClusterId> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
     let (_, parsed) = X509Certificate::from_der(&der).ok()?;

@@ -1,8 +1,9 @@
 //! Congestion control between machines: quinn's CUBIC, kept near the measured bandwidth-delay product.
 //!
-//! CUBIC takes every loss for congestion, so 1% of random loss leaves it a few percent of a long link. The floor
-//! ignores light loss. The ceiling keeps a bulk transfer from filling a deep router queue, in which heartbeats and votes
-//! would wait. ADR 66 compares this with quinn's BBR.
+//! CUBIC treats every loss as congestion, so with 1% random loss it uses only a few percent of a
+//! long link. A floor on the congestion window makes it ignore light loss. A ceiling keeps a bulk
+//! transfer from filling a deep router queue, in which heartbeats and votes would wait. ADR 66
+//! compares this with quinn's BBR.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -15,18 +16,21 @@ use quinn_proto::RttEstimator;
 const INITIAL_WINDOW: u64 = 128 << 10;
 /// Added to the floor, so that small windows grow faster and connections converge on equal shares.
 const HEADROOM: u64 = 16 << 10;
-/// Number of round trips over which the delivery rate is the maximum.
+/// The estimated delivery rate is the maximum over this many recent round trips.
 const ROUNDS: usize = 8;
-/// The floor as a multiple of the bandwidth-delay product: while the rate grows quickly, and afterwards.
+/// The floor as a multiple of the bandwidth-delay product during startup, while the rate grows
+/// quickly.
 const STARTUP_GAIN: f64 = 2.5;
+/// The floor as a multiple of the bandwidth-delay product after startup.
 const GAIN: f64 = 1.3;
 /// Startup ends after this many round trips in which the rate has not grown by `GAIN`.
 const FLAT_ROUNDS: u32 = 3;
 /// A round trip that loses more than this share of its bytes counts as congested.
 const HEAVY_LOSS: f64 = 0.1;
-/// The ceiling allows a queue of one round trip plus this.
+/// The ceiling allows a queueing delay of one round trip plus this time.
 const QUEUE: Duration = Duration::from_millis(50);
-/// A delay beyond that queue is taken for a new route once it has kept the window small for this long.
+/// If the delay exceeds the allowed queueing delay for this long although the window is small, the
+/// route is assumed to have changed.
 const REROUTED_AFTER: Duration = Duration::from_secs(5);
 
 /// Estimates the path's rate from the bytes that each round trip delivers.
@@ -34,16 +38,19 @@ const REROUTED_AFTER: Duration = Duration::from_secs(5);
 struct Estimate {
     /// Recent rates in bytes per second.
     rates: VecDeque<f64>,
+    /// The shortest round trip on the current route.
     round_trip: Duration,
-    /// The rate at the last quick growth, and the number of round trips since.
+    /// The rate when it last grew by a factor of `GAIN` during startup.
     grown_to: f64,
+    /// Number of round trips since that growth. Startup has ended once this reaches `FLAT_ROUNDS`.
     flat_rounds: u32,
     is_congested: bool,
-    /// Since when all round trips have been longer than the ceiling allows.
+    /// Start of the current period in which every round trip has been longer than the ceiling
+    /// allows.
     delayed_since: Option<Instant>,
 }
 
-/// The acknowledgements of one round trip.
+/// Bytes delivered and lost during one round trip.
 #[derive(Clone, Copy, Default)]
 struct Round {
     delivered: u64,
@@ -57,9 +64,12 @@ impl Estimate {
         self.rates.iter().copied().fold(0.0, f64::max)
     }
 
+    /// Updates the shortest round trip with a sample. The estimate increases only after a route
+    /// change.
     fn add_round_trip(&mut self, sample: Duration, window: u64, now: Instant) {
         let is_delayed = sample > 2 * self.round_trip + QUEUE && window <= INITIAL_WINDOW;
         self.delayed_since = is_delayed.then(|| self.delayed_since.unwrap_or(now));
+
         let is_rerouted = self
             .delayed_since
             .is_some_and(|since| now >= since + REROUTED_AFTER);
@@ -70,7 +80,8 @@ impl Estimate {
 
     fn add(&mut self, round: Round, took: Duration) {
         let rate = round.delivered as f64 / took.max(Duration::from_micros(1)).as_secs_f64();
-        // A few packets say nothing about the loss rate.
+
+        // Adding `HEADROOM` keeps a round of only a few packets from counting as congested.
         self.is_congested =
             round.lost as f64 > HEAVY_LOSS * (round.delivered + round.lost + HEADROOM) as f64;
         if self.is_congested {
@@ -84,6 +95,7 @@ impl Estimate {
         } else if !round.was_idle {
             self.flat_rounds = FLAT_ROUNDS.min(self.flat_rounds + 1);
         }
+
         self.rates
             .drain(..self.rates.len().saturating_sub(ROUNDS - 1));
         self.rates.push_back(rate);
@@ -133,6 +145,7 @@ pub(crate) fn recent_loss_ppm(connection: &quinn::Connection) -> u32 {
         .map_or(0, |state| state.loss.ppm())
 }
 
+/// CUBIC with its congestion window clamped between `floor` and `ceiling`.
 #[derive(Clone)]
 struct BoundedCubic {
     loss: RecentLoss,
@@ -155,7 +168,8 @@ impl Controller for BoundedCubic {
         app_limited: bool,
         rtt: &RttEstimator,
     ) {
-        // A window that the ceiling keeps from being used must not grow.
+        // Report the sender as application-limited while CUBIC's window exceeds the ceiling, so
+        // that the unused window does not grow.
         self.cubic.on_ack(
             now,
             sent,
@@ -163,6 +177,7 @@ impl Controller for BoundedCubic {
             app_limited || self.cubic.window() > self.ceiling,
             rtt,
         );
+
         self.round.delivered += bytes;
         self.round.was_idle |= app_limited;
         self.newest_acknowledged = self.newest_acknowledged.max(sent);
@@ -182,6 +197,7 @@ impl Controller for BoundedCubic {
             let took = now.saturating_duration_since(self.round_started);
             self.estimate.add(round, took);
             self.loss.add(round, took);
+
             self.round_started = now;
             self.floor = self.estimate.floor();
             self.ceiling = self.estimate.ceiling();
@@ -198,6 +214,7 @@ impl Controller for BoundedCubic {
         self.cubic
             .on_congestion_event(now, sent, is_persistent, lost_bytes);
         self.round.lost += lost_bytes;
+
         if is_persistent {
             self.estimate = Estimate::default();
             self.floor = 0;
@@ -231,6 +248,7 @@ impl ControllerFactory for Factory {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
         let mut config = CubicConfig::default();
         config.initial_window(INITIAL_WINDOW);
+
         Box::new(BoundedCubic {
             loss: RecentLoss::default(),
             cubic: Cubic::new(Arc::new(config), now, mtu),
@@ -262,6 +280,7 @@ mod tests {
                     start + Duration::from_secs(second),
                 );
             }
+
             assert_eq!(estimate.round_trip.as_millis(), expected_ms);
         }
     }
@@ -275,6 +294,7 @@ mod tests {
         ) {
             let round_trip = Duration::from_millis(100);
             let mut estimate = Estimate { round_trip, ..Estimate::default() };
+
             for product in products {
                 for _ in 0..40 {
                     let sent = estimate.floor();
@@ -302,6 +322,7 @@ mod tests {
                 );
             }
         }
+
         assert!((75_000..=80_000).contains(&loss.ppm()), "{}", loss.ppm());
     }
 }

@@ -82,6 +82,7 @@ mod tests {
         let mut generator = TaggedIds::new([1; 32]);
         let ids: HashSet<ConnectionId> = (0..50_000).map(|_| generator.generate_cid()).collect();
         assert_eq!(ids.len(), 50_000);
+
         let id = generator.generate_cid();
         assert!(TaggedIds::new([1; 32]).validate(&id).is_ok());
         assert!(TaggedIds::new([2; 32]).validate(&id).is_err());

@@ -19,6 +19,8 @@ struct Current {
     generation: u64,
 }
 
+/// Supplies the process's current certificate and key to TLS handshakes, as a server and as a
+/// client.
 pub(crate) struct Credentials(RwLock<Current>);
 
 impl Credentials {

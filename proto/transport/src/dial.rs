@@ -25,8 +25,9 @@ use crate::sockets::Sockets;
 
 /// Timeout of a DNS lookup when no IP address is known yet.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
-/// Total timeout for all handshakes of one dial: on loopback, and where packets may be slow or lost.
+/// Total timeout for all handshakes of one dial on loopback.
 const DIAL_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Total timeout for a dial to another machine, where packets may be slow or lost.
 const REMOTE_DIAL_TIMEOUT: Duration = Duration::from_millis(3500);
 /// Delay before the next address is tried. Also the lookup timeout when an IP address is already known.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -94,6 +95,7 @@ impl Resolver {
         } else {
             LOOKUP_TIMEOUT
         };
+
         // Run all lookups concurrently, so that they share one timeout.
         let running = |address: &Address| match address.host() {
             Host::Ip(ip) => Ok(*ip),
@@ -103,6 +105,7 @@ impl Resolver {
             .iter()
             .map(|address| (address.port(), running(address)))
             .collect();
+
         let deadline = Instant::now() + wait;
         let mut found = Vec::new();
         let mut failed = Vec::new();
@@ -120,6 +123,7 @@ impl Resolver {
                 Err(why) => failed.push(why),
             }
         }
+
         let found = interleave(&found);
         if found.is_empty() {
             Err(failed.join("; "))
@@ -142,6 +146,7 @@ impl Resolver {
             Err(_) => None,
         };
         let found = found.unwrap_or_else(|| Err(format!("the DNS lookup of {name} timed out")));
+
         let last = || {
             self.lock()
                 .get(name)
@@ -158,8 +163,10 @@ impl Resolver {
         if let Some(running) = &known.running {
             return running.clone();
         }
+
         let (tell, answer) = watch::channel(None);
         known.running = Some(answer.clone());
+
         let this = self.clone();
         let name = name.clone();
         wmall_tasks::spawn(async move {
@@ -173,6 +180,7 @@ impl Resolver {
                 true => Err(format!("host name {name} resolves to no address")),
                 false => Ok(ips),
             });
+
             let mut names = this.lock();
             let known = names.entry(name).or_default();
             known.running = None;
@@ -182,6 +190,7 @@ impl Resolver {
             drop(names);
             tell.send_replace(Some(found));
         });
+
         answer
     }
 }
@@ -213,6 +222,7 @@ pub(crate) async fn dial<T>(
         .await
         .map_err(DialError::Nowhere)?;
     found.sort_by_key(|address| Some(*address) != answered);
+
     let is_local = found.iter().all(|address| address.ip().is_loopback());
     let deadline = Instant::now()
         + if is_local {
@@ -222,6 +232,7 @@ pub(crate) async fn dial<T>(
         };
     // Shorten the head start so that all attempts begin within the first half of the timeout.
     let head_start = HEAD_START.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
+
     let mut left = found.into_iter();
     let mut tries = JoinSet::new();
     let mut failed = None;
@@ -243,6 +254,7 @@ pub(crate) async fn dial<T>(
                 }
             }
         }
+
         let wait = if left.len() > 0 {
             deadline.min(Instant::now() + head_start)
         } else {
@@ -281,6 +293,7 @@ mod tests {
             "localhost:7".parse().unwrap(),
             "127.0.0.1:7".parse().unwrap(),
         ];
+
         let found = resolver.resolve(&addresses).await.unwrap();
         let loopback: SocketAddr = "127.0.0.1:7".parse().unwrap();
         assert_eq!(
@@ -288,18 +301,21 @@ mod tests {
             1,
             "{found:?}"
         );
+
         let nowhere: Address = "no-such-host.invalid:7".parse().unwrap();
         let error = resolver
             .resolve(std::slice::from_ref(&nowhere))
             .await
             .unwrap_err();
         assert!(error.contains("no-such-host.invalid"), "{error}");
+
         let found = resolver.resolve(&[nowhere.clone(), loopback.into()]).await;
         assert_eq!(
             found,
             Ok(vec![loopback]),
             "one that leads nowhere does not hide the others"
         );
+
         // If a lookup fails, the previous result is used.
         let Host::Name(name) = nowhere.host() else {
             panic!("an IP address")

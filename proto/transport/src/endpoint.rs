@@ -22,8 +22,9 @@ use crate::{tls, tuning};
 
 /// Maximum number of incoming connection attempts that may wait to be accepted.
 const MAX_INCOMING: usize = 1024;
-/// Maximum bytes buffered for one waiting connection attempt; the next constant limits the total.
+/// Maximum bytes buffered for one waiting connection attempt.
 const INCOMING_BUFFER: u64 = 64 << 10;
+/// Maximum bytes buffered for all waiting connection attempts together.
 const INCOMING_BUFFER_TOTAL: u64 = 16 << 20;
 
 /// An error from creating an endpoint.
@@ -88,6 +89,7 @@ impl Endpoint {
         let sockets = sockets.map_err(|source| BindError::Socket { address, source })?;
         let small_buffers = sockets.small_buffers();
         let (client_tls, connector) = tls::client(identity, credentials.clone())?;
+
         // This is only the default configuration. `serve` tunes each accepted connection for its peer.
         if let Some(tls) = &server_tls {
             sockets.serve(server_config(
@@ -97,6 +99,7 @@ impl Endpoint {
                 tuning::FULL_WINDOW,
             ));
         }
+
         let configure = move |address: SocketAddr| {
             let mut config = ClientConfig::new(client_tls.clone());
             config.transport_config(tuning::transport(
@@ -106,6 +109,7 @@ impl Endpoint {
             ));
             config
         };
+
         let revoked = Arc::new(watch::Sender::new(Arc::from([])));
         let sockets = Arc::new(sockets);
         let pool = Pool::new(
@@ -115,6 +119,7 @@ impl Endpoint {
             revoked.subscribe(),
         );
         let pool = Arc::new(pool);
+
         let cluster = identity.cluster();
         let ca_fingerprint = identity.ca_fingerprint();
         let holders = Holders::default();
@@ -189,6 +194,7 @@ impl Endpoint {
             }
             news
         });
+
         if news {
             self.pool.drop_revoked();
         }
@@ -202,7 +208,8 @@ impl Endpoint {
 
     /// Closes all connections and waits briefly for the peers to be notified.
     pub async fn close(&self) {
-        // A client only sends its notifications. Waiting to repeat lost ones would add round trips to every command.
+        // A client waits only long enough to send its close frames. Waiting to retransmit lost
+        // frames would add round trips to every command.
         let ms = if self.server_tls.is_some() { 500 } else { 20 };
         let _ =
             tokio::time::timeout(std::time::Duration::from_millis(ms), self.sockets.close()).await;

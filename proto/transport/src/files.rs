@@ -15,6 +15,7 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
     if let Some(parent) = path.parent() {
         fs::create_dir_all(parent).map_err(failed)?;
     }
+
     // Use a unique temporary name, because another process may be renewing the same identity.
     let mut random = [0u8; 8];
     let drawn = rustls::crypto::aws_lc_rs::default_provider()
@@ -22,6 +23,7 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
         .fill(&mut random);
     drawn.map_err(|_| failed(std::io::Error::other("the random number generator failed")))?;
     let temporary = path.with_extension(format!("{}.new", wmall_proto::ids::to_hex(&random)));
+
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -31,7 +33,9 @@ pub(crate) fn write_private(path: &Path, content: &[u8]) -> Result<(), Authority
     file.write_all(content)
         .and_then(|()| file.sync_all())
         .map_err(failed)?;
+
     fs::rename(&temporary, path).map_err(failed)?;
+    // Sync the directory, so that the rename survives a crash.
     let folder = path.parent().map(File::open).transpose().map_err(failed)?;
     folder.map_or(Ok(()), |f| f.sync_all()).map_err(failed)
 }

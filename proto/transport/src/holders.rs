@@ -77,6 +77,7 @@ const USER_RATE: Rate = Rate {
     a_second: 10_000,
     burst: 20_000,
 };
+/// Calls per second for each cluster node or operator.
 const NODE_RATE: Rate = Rate {
     a_second: 40_000,
     burst: 80_000,
@@ -133,6 +134,7 @@ impl Holders {
             let (taken, most) = room.filled();
             (name, taken, most)
         };
+
         [
             of("connections", &self.connections),
             of("calls", &self.calls),
@@ -141,6 +143,7 @@ impl Holders {
         ]
     }
 
+    /// Returns the number of TCP connections in use, and their limit.
     pub(crate) fn tcp_connections(&self) -> (u64, u64) {
         self.tcp_connections.filled()
     }
@@ -209,6 +212,7 @@ impl Client {
         } else {
             USER_RATE
         };
+
         let mut rates = self
             .holders
             .rates
@@ -217,6 +221,7 @@ impl Client {
         if rates.take_many(&self.holder, rate, calls) {
             return Ok(());
         }
+
         let reason = format!(
             "{} exceeds the rate limit of {} calls per second",
             self.holder, rate.a_second
@@ -254,6 +259,7 @@ impl Client {
                 bounds.room
             ),
         };
+
         RpcError::new(ErrorCode::Busy, reason)
             .hint("wait for calls in flight to finish, then try again")
     }
@@ -333,6 +339,7 @@ mod tests {
                 "one holder alone never reaches the kept part: {bounds:?}"
             );
         }
+
         for bounds in [CONNECTIONS, CALLS, HEADERS, ANSWERS] {
             assert!(bounds.reserve > 0, "{bounds:?}");
         }

@@ -65,11 +65,13 @@ impl Peer {
                 _ => None,
             });
         let (cluster, role, node) = uri.and_then(parse_uri).ok_or(IdentityError::NoRole)?;
+
         let serial = parsed.raw_serial();
         let (map_version, issued_ms) = parse_serial(serial);
         let ms = |seconds: i64| u64::try_from(seconds).unwrap_or(0).saturating_mul(1000);
         let begins_ms = ms(parsed.validity().not_before.timestamp());
         let expires_ms = ms(parsed.validity().not_after.timestamp());
+
         Ok(Self {
             cluster,
             role,
@@ -108,6 +110,7 @@ impl Peer {
         if self.is_ahead(now_ms) {
             return Duration::ZERO;
         }
+
         // If the time of issue is much later than `notBefore`, the two came from different clocks. Use the
         // earlier one.
         let issued = self
@@ -179,6 +182,7 @@ impl Identity {
         if newest.peer.is_valid(now_ms) {
             return Ok(newest);
         }
+
         // Ignore a previous certificate for a different principal or key. It is left over from manually
         // replacing the other files.
         let stands_in = |former: &Self| {
@@ -197,14 +201,17 @@ impl Identity {
             path: folder.join(name).display().to_string(),
             what,
         };
+
         let ca = CertificateDer::from_pem_slice(&read(folder, CA_FILE)?)
             .map_err(|_| malformed(CA_FILE, "certificate"))?;
+
         let pem = read(folder, certificate)?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
         let chain = chain.map_err(|_| malformed(certificate, "certificate"))?;
         let own = chain
             .first()
             .ok_or_else(|| malformed(certificate, "certificate"))?;
+
         let key = PrivateKeyDer::from_pem_slice(&read(folder, KEY_FILE)?)
             .map_err(|_| malformed(KEY_FILE, "private key"))?;
         let peer = Peer::of_certificate(own)?;
@@ -251,12 +258,14 @@ impl Identity {
     }
 }
 
+/// Reads a PEM file from `folder`, normalising its text encoding and white space.
 pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> {
     let path = folder.join(name);
     let bytes = fs::read(&path).map_err(|source| IdentityError::Read {
         path: path.display().to_string(),
         source,
     })?;
+
     // PEM parsers reject a byte order mark, and white space after a label.
     let tidy = |text: String| wmall_proto::text::trim_lines(&text).into_bytes();
     Ok(wmall_proto::text::decode(&bytes).map_or(bytes, tidy))

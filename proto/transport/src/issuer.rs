@@ -56,9 +56,11 @@ impl Issuer {
             path: folder.join(name).display().to_string(),
             what,
         };
+
         let ca = text(CA_FILE)?;
         let pem = text(ISSUER_FILE)?;
         let key_pem = text(ISSUER_KEY_FILE)?;
+
         let cluster =
             cluster_of(&ca).ok_or_else(|| malformed(CA_FILE, "wmall cluster CA certificate"))?;
         let ca = CertificateDer::from_pem_slice(ca.as_bytes())
@@ -66,6 +68,7 @@ impl Issuer {
         let certificate = CertificateDer::from_pem_slice(pem.as_bytes())
             .map_err(|_| malformed(ISSUER_FILE, "certificate"))?;
         let issuer = rcgen::Issuer::from_ca_cert_pem(&pem, KeyPair::from_pem(&key_pem)?)?;
+
         Ok(Self {
             cluster,
             ca,
@@ -144,6 +147,7 @@ impl Issuer {
     ) -> Result<(), AuthorityError> {
         let key = KeyPair::generate()?;
         let certificate = self.sign(subject, &key, now)?;
+
         remove_if_exists(&folder.join(FORMER_FILE))?;
         write_private(&folder.join(KEY_FILE), key.serialize_pem().as_bytes())?;
         write_chain(
@@ -166,6 +170,7 @@ impl Issuer {
             lifetime,
             map_version,
         } = subject;
+
         let mut params = CertificateParams::new(vec![node.to_string()])?;
         params
             .distinguished_name
@@ -174,11 +179,13 @@ impl Issuer {
         params
             .subject_alt_names
             .push(SanType::URI(uri.as_str().try_into()?));
+
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
             ExtendedKeyUsagePurpose::ClientAuth,
         ];
+
         params.serial_number = Some(serial(*map_version, now));
         params.not_before = (now - CLOCK_SKEW).into();
         params.not_after = (now + (*lifetime).min(Duration::from_millis(LONGEST_LIFE_MS))).into();
@@ -196,6 +203,7 @@ fn serial(map_version: u64, issued: SystemTime) -> SerialNumber {
     // Map versions use at most 63 bits, so the serial number is positive.
     let mut bytes = map_version.to_be_bytes().to_vec();
     bytes.extend_from_slice(&since.to_be_bytes()[2..]);
+
     let mut random = [0u8; 6];
     // If this fails, certificates issued in the same millisecond share a serial number. Nothing here needs it
     // to be unique.

@@ -83,6 +83,7 @@ impl JoinServer {
             let Some((incoming, place)) = admit(incoming, &places) else {
                 continue;
             };
+
             let handler = handler.clone();
             wmall_tasks::spawn(async move {
                 let from = incoming.remote_address();
@@ -112,6 +113,7 @@ fn server_config(identity: &Identity) -> Result<ServerConfig, TlsError> {
     Ok(config)
 }
 
+/// Completes the handshake, reads one join request and sends the handler's response.
 async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Result<(), String> {
     let asking = async {
         let connection = incoming.await.map_err(|e| e.to_string())?;
@@ -122,10 +124,12 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
             .map_err(|e| e.to_string())?;
         Ok::<_, String>((connection, send, bytes))
     };
+
     // Limit how long a peer that sends no request can occupy a connection slot.
     let asked = tokio::time::timeout(REQUEST_TIMEOUT, asking).await;
     let (connection, mut send, bytes) =
         asked.map_err(|_| "timed out waiting for the request".to_string())??;
+
     let reply = match JoinRequest::decode(&bytes) {
         Ok(request) => handler.join(request).await,
         Err(error) => Err(RpcError::new(ErrorCode::BadRequest, error.to_string())),
@@ -134,6 +138,7 @@ async fn answer<H: JoinHandler>(incoming: quinn::Incoming, handler: &H) -> Resul
         .await
         .map_err(|e| e.to_string())?;
     send.finish().map_err(|e| e.to_string())?;
+
     // The client closes the connection after reading the response. `CONNECTION_TIMEOUT` bounds the wait.
     connection.closed().await;
     Ok(())
@@ -203,6 +208,7 @@ pub async fn join_again(
     if let Some(bound) = token.name.as_ref().filter(|n| *n != name) {
         return Err(JoinError::OtherName(bound.clone()));
     }
+
     let key = match crate::identity::read(folder, KEY_FILE) {
         Ok(pem) => {
             KeyPair::from_pem(&String::from_utf8_lossy(&pem)).map_err(AuthorityError::from)?
@@ -216,6 +222,7 @@ pub async fn join_again(
         }
         Err(error) => return Err(error.into()),
     };
+
     let csr = certificate_request(&key).map_err(AuthorityError::from)?;
     let request = JoinRequest {
         secret: token.secret,
@@ -223,6 +230,7 @@ pub async fn join_again(
         csr,
     };
     let issued = ask(token, &request).await?;
+
     if wmall_proto::ChunkId::of(&issued.ca).0 != token.ca {
         return Err(JoinError::WrongCertificate(name.clone()));
     }
@@ -230,12 +238,14 @@ pub async fn join_again(
     if peer.node != *name || peer.role != token.role || peer.cluster != token.cluster {
         return Err(JoinError::WrongCertificate(name.clone()));
     }
+
     if peer.is_ahead(now_ms()) {
         tracing::warn!(
             name: "the_certificate_lies_ahead_check_the_clocks_here_and_on_the_metadata_nodes",
             "the new certificate is not valid yet; check the clocks here and on the metadata nodes"
         );
     }
+
     write_private(&folder.join(CA_FILE), pem(&issued.ca).as_bytes())?;
     remove_if_exists(&folder.join(FORMER_FILE))?;
     // Write the certificate last, because its presence marks the identity as complete.
@@ -264,6 +274,7 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertifica
         resolver: Resolver::default(),
         config,
     };
+
     let deadline = Instant::now() + JOIN_TIMEOUT;
     let mut said = MemberErrors::default();
     while Instant::now() < deadline {
@@ -283,12 +294,15 @@ async fn ask(token: &JoinToken, request: &JoinRequest) -> Result<IssuedCertifica
                 }
             }
         }
+
         if words.is_final(token.metadata.len()) || words.leader_refused() {
             return Err(words.error().into());
         }
+
         said.take(words);
         tokio::time::sleep(PAUSE).await;
     }
+
     Err(join_timeout_error(&said).into())
 }
 
@@ -298,6 +312,7 @@ fn join_timeout_error(said: &MemberErrors) -> RpcError {
     if !error.code.is_transient() {
         return error;
     }
+
     let reason = format!("no metadata node accepted the token; {}", said.told());
     RpcError::new(ErrorCode::Unreachable, reason).hint(
         "check that the join ports of the metadata nodes are reachable from here, and that the clocks \
@@ -330,6 +345,7 @@ impl JoinClient {
                 format!("{} at {}: {e}", member.name, member.join),
             )
         };
+
         let configure = |_| self.config.clone();
         let addresses = [member.join.clone()];
         let places = (addresses.as_slice(), None);
@@ -348,11 +364,13 @@ impl JoinClient {
             DialError::Stranger(error) => failed(&error),
             DialError::Late => failed(&"no response"),
         })?;
+
         let (mut send, mut receive) = connection.open_bi().await.map_err(|e| failed(&e))?;
         send.write_all(&codec::encode(request))
             .await
             .map_err(|e| failed(&e))?;
         send.finish().map_err(|e| failed(&e))?;
+
         let bytes = receive
             .read_to_end(MAX_JOIN_MESSAGE)
             .await

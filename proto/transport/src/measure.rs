@@ -1,11 +1,12 @@
-//! What a connection has measured about its path.
+//! Measurements of a connection's network path: round-trip time, loss and MTU.
 
 use std::time::Duration;
 
 use quinn::Connection;
 use wmall_proto::network::Path;
 
-/// Differences between round trips up to this are noise from busy machines.
+/// Round-trip times that differ by no more than this count as equal, because busy machines add that
+/// much noise.
 pub(crate) const NOISE: Duration = Duration::from_millis(5);
 
 /// Returns the shortest round trip of a connection, or zero on loopback.
@@ -30,14 +31,16 @@ pub(crate) fn allowance(connection: &Connection) -> Duration {
     }
 }
 
-/// Returns what a connection has measured.
+/// Returns the round-trip times, loss rate and MTU of a connection.
 pub fn path_of(connection: &Connection) -> Path {
     let stats = connection.stats().path;
+    // quinn's MTU excludes the IP and UDP headers.
     let headers = if connection.remote_address().ip().to_canonical().is_ipv4() {
         28
     } else {
         48
     };
+
     Path {
         round_trip_us: distance(connection).as_micros() as u64,
         recent_round_trip_us: stats.rtt.as_micros() as u64,

@@ -52,6 +52,7 @@ impl MemberErrors {
                 error,
             });
         };
+
         if !is_no_response(error.code) || is_no_response(word.error.code) {
             word.error = error;
         }
@@ -85,12 +86,14 @@ impl MemberErrors {
             .map(|w| w.error.code)
     }
 
-    /// Records that a member forwards the request, so that its error is the leader's.
+    /// Records that `node` forwards the request to the leader, so its error counts as the leader's
+    /// error.
     pub(crate) fn speaks_for_leader(&mut self, node: &NodeName) {
         self.forwarder = Some(node.clone());
     }
 
-    /// Returns whether a leader hint from any member names `node`, or `node` speaks for the leader.
+    /// Returns whether a leader hint from any member names `node`, or `node` forwarded the request
+    /// to the leader.
     pub(crate) fn is_named_as_leader(&self, node: &NodeName) -> bool {
         self.forwarder.as_ref() == Some(node)
             || self.words.iter().any(|w| {
@@ -129,6 +132,7 @@ impl MemberErrors {
             true => state.to_string(),
             false => format!("{state}; {}", self.told()),
         };
+
         match error.code {
             ErrorCode::NotLeader => {
                 RpcError::new(ErrorCode::NoQuorum, because("the metadata nodes have no leader"))
@@ -152,6 +156,7 @@ impl MemberErrors {
                 told.push((node.to_string(), error.reason.as_str()));
             }
         }
+
         // Connection errors already start with the member's name and address.
         let line =
             |(names, reason): (String, &str)| match reason.starts_with(&format!("{names} at ")) {
@@ -220,30 +225,35 @@ mod tests {
             said(&[DENIED; 3]).error(),
             error(E::Denied, all, "the clocks")
         );
+
         // An error that a member returned outranks a missing response, in any position.
         let first = "metadata-1: not valid yet; metadata-2, metadata-3: no answer within 1.5 s";
         assert_eq!(
             said(&[DENIED, SILENT, SILENT]).error(),
             error(E::Denied, first, "the clocks")
         );
+
         let last = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time; \
                     metadata-3: not valid yet";
         assert_eq!(
             said(&[SILENT, LATE, DENIED]).error(),
             error(E::Denied, last, "the clocks")
         );
+
         // One member's rejection does not hide that the others have no leader.
         let astray = "metadata-1: not valid yet; metadata-2: does not lead; metadata-3: no answer within 1.5 s";
         assert_eq!(
             said(&[DENIED, ASTRAY, SILENT]).error(),
             error(E::NotLeader, astray, "")
         );
+
         // The leader's error has the highest priority.
         let leads = "metadata-1: not valid yet; metadata-2, metadata-3: does not lead";
         assert_eq!(
             said(&[DENIED, FOLLOWS, FOLLOWS]).error(),
             error(E::Denied, leads, "the clocks")
         );
+
         // On a tie, the later error wins.
         let late = "metadata-1: no answer within 1.5 s; metadata-2: did not answer in time";
         assert_eq!(said(&[SILENT, LATE]).error(), error(E::Timeout, late, ""));
@@ -277,6 +287,7 @@ mod tests {
             said(&[SILENT, ASTRAY]).deadline_error(),
             error(ErrorCode::NoQuorum, expected, majority)
         );
+
         let addresses = "check the addresses in the configuration, that the metadata nodes are up, and that no firewall blocks UDP";
         let expected =
             "no metadata node is responding; metadata-1, metadata-2: no answer within 1.5 s";
@@ -284,11 +295,13 @@ mod tests {
             said(&[SILENT, SILENT]).deadline_error(),
             error(ErrorCode::Unreachable, expected, addresses)
         );
+
         let expected = "no metadata node is responding";
         assert_eq!(
             MemberErrors::default().deadline_error(),
             error(ErrorCode::Unreachable, expected, addresses)
         );
+
         let expected = "metadata-1: not valid yet; metadata-2: no answer within 1.5 s";
         assert_eq!(
             said(&[DENIED, SILENT]).deadline_error(),
@@ -303,6 +316,7 @@ mod tests {
         for other in [SILENT, LATE, FOLLOWS, ASTRAY] {
             assert!(!said(&[DENIED, DENIED, other]).is_final(3), "{other:?}");
         }
+
         assert!(said(&[DENIED, SILENT, FOLLOWS]).leader_refused());
         assert!(!said(&[DENIED, SILENT, ASTRAY]).leader_refused());
         assert!(!said(&[SILENT, FOLLOWS, FOLLOWS]).leader_refused());
@@ -312,6 +326,7 @@ mod tests {
     fn later_errors_replace_earlier_ones_except_timeouts() {
         let mut words = said(&[DENIED, ASTRAY, SILENT]);
         words.take(said(&[SILENT, DENIED, LATE]));
+
         let expected = "metadata-1, metadata-2: not valid yet; metadata-3: did not answer in time";
         assert_eq!(
             words.error(),
@@ -326,6 +341,7 @@ mod tests {
     fn a_request_that_may_have_had_an_effect_stays_such_whatever_is_said_later() {
         assert!(!said(&[FOLLOWS, DENIED, ASTRAY]).is_uncertain());
         assert!(said(&[FOLLOWS, LATE]).is_uncertain());
+
         for words in [[LATE, FOLLOWS], [FOLLOWS, LATE]] {
             let mut of_one = MemberErrors::default();
             let record = |said: &mut MemberErrors, (code, reason, hint)| {
@@ -333,6 +349,7 @@ mod tests {
             };
             words.into_iter().for_each(|word| record(&mut of_one, word));
             assert!(of_one.is_uncertain(), "{words:?}");
+
             let mut both = said(&[FOLLOWS]);
             both.take(of_one);
             assert!(both.is_uncertain(), "{words:?}");

@@ -29,15 +29,16 @@ const RESERVED_TIME_DIVISOR: u32 = 16;
 /// Initial pause between rounds. It doubles up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(800);
-/// Interval at which a caller that uses a distant member tries a near one, and one that uses a follower tries without.
+/// Interval at which a caller retries a direct call to the nearest member, if it has been using a
+/// distant member or a forwarding follower.
 const REROUTE_EVERY: Duration = Duration::from_secs(10);
-/// The same after a member has kept a call waiting, as a deposed leader does.
+/// Replaces `REROUTE_EVERY` after a member has kept a call waiting, as a deposed leader does.
 const REROUTE_AFTER_DELAY: Duration = Duration::from_secs(120);
 
 /// How calls reach the leader.
 #[derive(Default)]
 struct Routing {
-    /// The follower that forwards them.
+    /// The follower that forwards calls to the leader, if any.
     through: Option<NodeName>,
     /// When to try the nearest member again.
     expires: Option<Instant>,
@@ -68,6 +69,7 @@ pub struct Members {
     /// The last known leader, or the follower that forwards to it.
     leader: Mutex<Option<NodeName>>,
     routing: Mutex<Routing>,
+    /// Round-robin counter for calls that any member can serve.
     next: AtomicUsize,
 }
 
@@ -95,6 +97,7 @@ impl Members {
         let seeds = targets(members);
         // The configured address may still work if the one in the cluster map is wrong.
         endpoint.also_at(&seeds);
+
         let known = RwLock::new(Arc::new(KnownMembers::new(seeds.clone())));
         let (leader, next) = Default::default();
         Self {
@@ -124,6 +127,7 @@ impl Members {
         }
     }
 
+    /// Calls one member. A forwarded call gets extra time for the hop to the leader.
     async fn ask(
         &self,
         route: Route,
@@ -135,6 +139,7 @@ impl Members {
             Route::ToLeader => self.endpoint.allowance(&self.known().targets),
             Route::Direct => Duration::ZERO,
         };
+
         self.endpoint
             .open_by(route, member, request, timeout + onwards)
             .await?
@@ -157,9 +162,11 @@ impl Members {
         })
     }
 
-    /// Returns the member with which a round starts.
+    /// Returns the index of the member that a round tries first: the last known leader, or the
+    /// nearest member if the route has expired or the leader is not connected.
     async fn first(&self, members: &[Target], request: &Request, deadline: Instant) -> usize {
         let last = index_or_first(members, self.leader().as_ref());
+
         // A near member that is cut off from the leader would serve an outdated map without an error.
         let is_due = |at: Instant| Instant::now() >= at && request.kind() != CallKind::GetTopology;
         if self.routing().expires.is_none_or(is_due) {
@@ -170,6 +177,7 @@ impl Members {
         } else if self.endpoint.pool.distance(&members[last]).is_some() {
             return last;
         }
+
         self.nearest_first(
             members,
             (last..members.len()).chain(0..last).collect(),
@@ -207,6 +215,7 @@ impl Members {
         if members.is_empty() {
             return;
         }
+
         self.seeds_compared.call_once(|| {
             for seed in &self.seeds {
                 let known = members.iter().find(|member| member.name == seed.node);
@@ -230,6 +239,7 @@ impl Members {
         if known.targets.contains(&target) {
             return;
         }
+
         let known = Arc::make_mut(&mut known);
         match known.targets.iter_mut().find(|m| m.node == target.node) {
             Some(there) => *there = target,
@@ -247,6 +257,7 @@ impl Members {
         if said.is_final(known.targets.len()) {
             return;
         }
+
         let missing = |seed: &&Target| !known.targets.iter().any(|m| m.node == seed.node);
         let missing: Vec<Target> = self.seeds.iter().filter(missing).cloned().collect();
         if !missing.is_empty() {
@@ -279,6 +290,7 @@ impl Members {
         let known = self.known();
         let at = index_or_first(&known.targets, self.leader().as_ref());
         let member = &known.targets[at];
+
         let answer = self
             .ask(self.route_at(member), member, request, timeout)
             .await
@@ -308,6 +320,7 @@ impl Members {
             .iter()
             .find(|m| m.node == *name)
             .ok_or_else(missing)?;
+
         self.endpoint.ask(member, request, timeout).await
     }
 
@@ -316,6 +329,7 @@ impl Members {
     pub async fn call_each(&self, request: &Request) -> Result<Vec<Response>, RpcError> {
         let known = self.known();
         let members = &known.targets[..known.members];
+
         let mut answers = Vec::with_capacity(members.len());
         let mut said = MemberErrors::default();
         for member in members.iter() {
@@ -324,6 +338,7 @@ impl Members {
                 Err(error) => said.record(&member.node, error),
             }
         }
+
         if answers.is_empty() {
             return Err(said.error());
         }
@@ -334,6 +349,7 @@ impl Members {
                 "the call failed on some metadata nodes"
             );
         }
+
         Ok(answers)
     }
 
@@ -357,6 +373,7 @@ impl Members {
     ) -> Result<Response, Refused> {
         let mut pause = FIRST_PAUSE;
         let mut said = MemberErrors::default();
+
         loop {
             match self
                 .round(request, deadline.min(Instant::now() + CALL_TIMEOUT))
@@ -379,6 +396,7 @@ impl Members {
                 }
                 Err(RoundError::Each(words)) => said.take(words),
             }
+
             if left(deadline) <= pause {
                 return Err(Refused {
                     error: said.deadline_error(),
@@ -410,6 +428,8 @@ impl Members {
         self.around(request, timeout, |_| true).await
     }
 
+    /// Tries the members, nearest first, and then the fallback seeds. Stops at a response, or at an
+    /// error for which `moves_on` returns false.
     async fn around(
         &self,
         request: &Request,
@@ -422,6 +442,7 @@ impl Members {
         let deadline = Instant::now() + timeout;
         let count = known.targets.len();
         let mut said = MemberErrors::default();
+
         let order = self
             .nearest_first(
                 members,
@@ -430,6 +451,7 @@ impl Members {
             )
             .await;
         let order = Vec::from_iter(order.into_iter().map(|at| &members[at]).chain(seeds));
+
         for (i, member) in order.into_iter().enumerate() {
             // Split the remaining time among the members not yet tried, so that an unresponsive one uses only
             // its share.
@@ -439,10 +461,13 @@ impl Members {
                 answer => return answer,
             }
         }
+
         self.fall_back(&said);
         Err(said.error())
     }
 
+    /// Makes one pass over the members to reach the leader, following leader hints. Remembers the
+    /// member that serves the call.
     async fn round(&self, request: &Request, deadline: Instant) -> Result<Reply, RoundError> {
         let mut members = self.known().targets.clone();
         let mut said = MemberErrors::default();
@@ -450,11 +475,13 @@ impl Members {
         let mut next = Some(self.first(&members, request, deadline).await);
         // The follower that is asked a second time, to forward the call.
         let mut forwarder = None;
+
         while let Some(at) = next {
             let time = share(left(deadline), members.len().saturating_sub(said.count()));
             if time.is_zero() {
                 break;
             }
+
             let member = members[at].clone();
             let route = if forwarder == Some(at) {
                 Route::ToLeader
@@ -468,6 +495,7 @@ impl Members {
                     self.routing().through = Some(member.node.clone());
                 }
             }
+
             let error = match answer {
                 Ok(reply) => return Ok(reply),
                 Err(error) if !error.code.is_own_view() => {
@@ -475,6 +503,7 @@ impl Members {
                 }
                 Err(error) => error,
             };
+
             self.skip_if_timed_out(&error, at, &members);
             if route == Route::ToLeader {
                 said.speaks_for_leader(&member.node);
@@ -485,6 +514,7 @@ impl Members {
                 self.learn_one(&leader);
                 members = self.known().targets.clone();
             }
+
             // Stop if the leader is busy, because no other member can serve the call. A member counts as the
             // leader if another member has named it.
             let full = error.code == ErrorCode::Busy && said.is_named_as_leader(&member.node);
@@ -492,6 +522,7 @@ impl Members {
                 .iter()
                 .position(|m| Some(m.node.as_str()) == error.leader_name());
             said.record(&member.node, error);
+
             let code_of = |to: usize| said.code_of(&members[to].node);
             let lacks_leader = |to: usize| {
                 matches!(
@@ -504,9 +535,12 @@ impl Members {
                     && (code_of(to) == Some(ErrorCode::Timeout)
                         || !self.endpoint.remoteness([&members[to], &member])[0].is_zero())
             };
+
             next = match hinted {
                 _ if full => None,
                 Some(to) if code_of(to) == Some(ErrorCode::Busy) => None,
+                // The hinted leader is distant or unreachable, so ask this follower to forward the
+                // call.
                 Some(to) if route == Route::Direct && is_distant(to) => Some(*forwarder.insert(at)),
                 Some(to) if code_of(to).is_none() => Some(to),
                 // The hinted member was not the leader when it was tried, but may be by now. Retry it once.
@@ -533,6 +567,7 @@ impl Members {
                 }
             };
         }
+
         self.fall_back(&said);
         Err(RoundError::Each(said))
     }
@@ -556,8 +591,8 @@ fn left(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
 }
 
-/// Returns one member's share of the time `left`. `unasked` is the number of members still to try, including
-/// this one.
+/// Returns one member's share of the remaining time. `unasked` is the number of members still to
+/// try, including this one.
 fn share(left: Duration, unasked: usize) -> Duration {
     if unasked > 1 {
         left - left / RESERVED_TIME_DIVISOR

@@ -18,7 +18,7 @@ use crate::stream::{RecvStream, SendStream, StreamError};
 use crate::target::Target;
 use crate::tls::version;
 
-/// The time that even a call with a short timeout has to connect to another machine.
+/// Minimum time allowed for connecting to another machine, even if the call's timeout is shorter.
 const MIN_DIAL: Duration = Duration::from_secs(1);
 /// The slowest rate at which a peer may claim to receive and relay a request.
 const MIN_BYTES_PER_SECOND: f64 = 4096.0;
@@ -80,8 +80,8 @@ impl Endpoint {
         self.pool.get(target).await
     }
 
-    /// Starts a call. It fails if it makes no [progress] for `timeout` before the response header. A distant
-    /// peer gets a few round trips more.
+    /// Starts a call, which fails if it makes no [progress] for `timeout` before the response
+    /// header arrives. For a distant peer, the timeout is extended by a few round trips.
     pub async fn open(
         &self,
         target: &Target,
@@ -91,6 +91,7 @@ impl Endpoint {
         self.open_by(Route::Direct, target, request, timeout).await
     }
 
+    /// Like `open`, but `route` can ask a follower to forward the call to its leader.
     pub(crate) async fn open_by(
         &self,
         route: Route,
@@ -101,6 +102,7 @@ impl Endpoint {
         let started = Instant::now();
         let span = wmall_traces::call(request.kind().as_str(), &target.node);
         let _frame = Frame::with_peer(request.kind().as_str(), target.node.as_str());
+
         let opening = pin!(async {
             let connection = self.pool.get(target).await?;
             if let Some(streams) = self.tcp.open(target, &connection, request) {
@@ -114,6 +116,7 @@ impl Endpoint {
             let streams = (SendStream::Quic(send), RecvStream::Quic(receive));
             Ok::<_, RpcError>((connection, streams))
         });
+
         let limit = if target.address.is_loopback() {
             timeout
         } else {
@@ -122,6 +125,7 @@ impl Endpoint {
         let (connection, (send, receive)) = tokio::time::timeout(limit, opening)
             .await
             .map_err(|_| late(target))??;
+
         let mut frame = codec::encode_frame(request);
         if let Some(trace) = Carried::by(&span)
             && version(&connection) >= 2
@@ -131,6 +135,7 @@ impl Endpoint {
         if route == Route::ToLeader && version(&connection) >= 3 {
             frame = [&codec::FORWARD[..], &frame].concat();
         }
+
         let timeout = timeout + allowance(&connection);
         let waits_for_raft = if target.role == Role::Metadata {
             MAX_REPLICATION
@@ -144,6 +149,7 @@ impl Endpoint {
             deadline: started + timeout,
             trusted_until: started + timeout + waits_for_raft,
         };
+
         let mut call = Call {
             target: target.clone(),
             send,
@@ -157,14 +163,15 @@ impl Endpoint {
     }
 }
 
-/// A response that has not begun yet.
+/// The receiving side of a call, until the response header starts to arrive.
 struct Awaited {
     receive: RecvStream,
     /// The bytes of a length prefix that have arrived.
     prefix: Vec<u8>,
     timeout: Duration,
     deadline: Instant,
-    /// A later progress report ends the call, so that a faulty peer cannot keep the call open forever.
+    /// A progress report after this time fails the call, so that a faulty peer cannot keep the call
+    /// open forever.
     trusted_until: Instant,
 }
 
@@ -184,6 +191,7 @@ impl Awaited {
                 Some(prefix) => return Ok(*prefix),
                 None => {}
             }
+
             let reading = read_part(&mut self.receive, 4 - self.prefix.len(), target);
             let part = tokio::time::timeout_at(self.deadline.into(), reading)
                 .await
@@ -213,6 +221,8 @@ impl Call {
             ..
         } = self;
         awaited.trusted_until += Duration::from_secs_f64(part.len() as f64 / MIN_BYTES_PER_SECOND);
+
+        // Read the peer's progress reports while writing, because they extend the deadline.
         let mut writing = pin!(send.write_all(part));
         let written = tokio::select! {
             biased;
@@ -236,6 +246,7 @@ impl Call {
             _frame,
             ..
         } = self;
+
         let length = codec::check_frame_length(awaited.prefix(&target).await?)
             .map_err(|e| malformed(&target, &e))?;
         let reading = async {
@@ -249,6 +260,7 @@ impl Call {
             codec::decode::<Result<Response, RpcError>>(&bytes)
                 .map_err(|e| malformed(&target, &e))?
         };
+
         let response = progress::timeout(awaited.timeout, reading)
             .await
             .map_err(|_| late(&target))??;

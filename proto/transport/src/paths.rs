@@ -17,7 +17,8 @@ use crate::tls::{DATA_PATH_VERSION, version};
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maps the distances that are about as short as the shortest to zero, and unknown ones to the maximum.
+/// Converts distances to sort keys. A distance close to the shortest becomes zero, and an unknown
+/// distance becomes `Duration::MAX`.
 fn ranks(distances: &[Option<Duration>]) -> Vec<Duration> {
     let nearest = distances
         .iter()
@@ -32,6 +33,7 @@ fn ranks(distances: &[Option<Duration>]) -> Vec<Duration> {
             distance
         }
     };
+
     distances
         .iter()
         .map(|distance| distance.map_or(Duration::MAX, rank))
@@ -39,8 +41,8 @@ fn ranks(distances: &[Option<Duration>]) -> Vec<Duration> {
 }
 
 impl Endpoint {
-    /// Sorts items by the distance of their nodes, and those without a connection last. Equally near items keep their
-    /// order. Unconnected nodes are dialled in parallel.
+    /// Sorts items by the round-trip time to their nodes, with unconnected nodes last. Equally near
+    /// items keep their order. Unconnected nodes are first dialled in parallel.
     pub async fn nearest_first<T>(&self, items: Vec<T>, target: fn(&T) -> &Target) -> Vec<T> {
         let targets = Vec::from_iter(items.iter().map(target));
         if targets
@@ -50,6 +52,7 @@ impl Endpoint {
             let _ =
                 tokio::time::timeout(SURVEY_TIMEOUT, Box::pin(self.survey(targets.clone()))).await;
         }
+
         let mut ranked = Vec::from_iter(std::iter::zip(self.remoteness(targets), items));
         ranked.sort_by_key(|(remoteness, _)| *remoteness);
         ranked.into_iter().map(|(_, item)| item).collect()
@@ -64,13 +67,15 @@ impl Endpoint {
                 .map(|target| (target, self.pool.distance(target))),
         );
         let nearest = distances.iter().filter_map(|(_, distance)| *distance).min();
+
         let mut deadline = Instant::now();
         let mut dials = JoinSet::new();
         for (target, _) in distances
             .into_iter()
             .filter(|(_, distance)| distance.is_none())
         {
-            // A dial that takes as long as a round trip to a connected node cannot lead to a nearer one.
+            // Once a dial has taken longer than a round trip to the nearest connected node, its
+            // target cannot be nearer.
             let started = self.pool.dial_in_background(target);
             let decided = nearest.map(|nearest| started + nearest + NOISE);
             if decided.is_none_or(|decided| decided > Instant::now()) {
@@ -80,10 +85,12 @@ impl Endpoint {
                 dials.spawn(async move { pool.get(&target).await.is_ok() });
             }
         }
+
         if nearest.is_none() {
             while let Some(Ok(false)) = dials.join_next().await {}
             deadline = Instant::now() + NOISE;
         }
+
         if !dials.is_empty() {
             let _ = tokio::time::timeout_at(deadline, async {
                 while dials.join_next().await.is_some() {}
@@ -123,13 +130,14 @@ impl Endpoint {
             have_all &=
                 connection.is_some_and(|connection| version(&connection) >= DATA_PATH_VERSION);
         }
+
         have_all
     }
 
     /// Dials a target unless it is connected. Internal and unstable.
     #[doc(hidden)]
     pub async fn preconnect(&self, target: &Target) {
-        // The next call to the target reports a failure.
+        // Ignore a failure here. The next call to the target will report it.
         let _ = self.pool.get(target).await;
     }
 
@@ -157,6 +165,7 @@ impl Endpoint {
                 )
             });
         }
+
         let mut paths = probes.join_all().await;
         paths.sort_by_key(|(index, _)| *index);
         paths.into_iter().map(|(_, path)| path).collect()

@@ -38,6 +38,7 @@ struct PooledConnection {
     generation: u64,
 }
 
+/// The pool's entry for one peer. It stays locked while the peer is dialled.
 #[derive(Default)]
 struct Slot {
     made: Option<PooledConnection>,
@@ -104,8 +105,8 @@ impl Pool {
         connection.filter(|connection| connection.close_reason().is_none())
     }
 
-    /// Returns the shortest round trip to a connected target. A target on loopback needs no connection, unless its last
-    /// dial failed.
+    /// Returns the shortest round trip to the target, or `None` if it is not connected. A target on
+    /// loopback has distance zero even without a connection, unless its last dial failed.
     pub(crate) fn distance(&self, target: &Target) -> Option<Duration> {
         if target.address.is_loopback() {
             return self
@@ -114,6 +115,7 @@ impl Pool {
                 .is_none_or(|last| !last.has_failed)
                 .then_some(Duration::ZERO);
         }
+
         self.connected(target)
             .as_ref()
             .map(crate::measure::distance)
@@ -137,6 +139,7 @@ impl Pool {
             .elsewhere
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+
         for target in targets {
             let known = elsewhere
                 .entry((target.role, target.node.clone()))
@@ -153,6 +156,7 @@ impl Pool {
             .elsewhere
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+
         let further = elsewhere.get(&(target.role, target.node.clone()));
         let further = further
             .into_iter()
@@ -196,6 +200,7 @@ impl Pool {
                 .or_default()
                 .clone()
         };
+
         // The lock is held during the dial, so that concurrent callers share one attempt.
         let mut slot = slot.lock_owned().await;
         let generation = self.credentials.generation();
@@ -203,6 +208,7 @@ impl Pool {
         if let Some(made) = usable.filter(|made| made.generation == generation) {
             return Ok(made.connection.clone());
         }
+
         if let Some((at, error)) = &slot.failed
             && at.elapsed() < BACKOFF
         {
@@ -210,6 +216,7 @@ impl Pool {
                 .map(|made| made.connection.clone())
                 .ok_or(error.clone());
         }
+
         // Dial in a separate task, so that it continues for later callers if this one times out.
         let this = self.clone();
         let target = target.clone();
@@ -278,6 +285,7 @@ impl Pool {
             name,
             is_meant,
         );
+
         dialling.await.map_err(|error| match error {
             DialError::Refused(error) => connection_error(target, &error),
             DialError::Stranger(error) => error,
@@ -297,6 +305,7 @@ impl Pool {
                 "its certificate belongs to a different cluster",
             ));
         };
+
         if peer.role != target.role {
             connection.close(CLOSED_OTHER_CLUSTER.into(), b"another role");
             return Err(denied(
@@ -307,11 +316,13 @@ impl Pool {
                 ),
             ));
         }
+
         if self.is_revoked(&peer) {
             connection.close(CLOSED_REVOKED.into(), b"revoked");
             // Treat the node as unreachable, so that the caller tries another one.
             return Err(unreachable(target, "its certificate was revoked"));
         }
+
         Ok(peer)
     }
 }
@@ -344,6 +355,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
     const CRYPTO_ERRORS: std::ops::RangeInclusive<u64> = 0x0100..=0x01ff;
     // RFC 7301 section 3.2: `no_application_protocol`.
     const OTHER_PROTOCOL: u64 = 0x0100 + 120;
+
     if let ConnectionError::ApplicationClosed(close) = error {
         match u32::try_from(close.error_code.into_inner()) {
             Ok(CLOSED_OTHER_CLUSTER) => return denied(target, "it belongs to a different cluster"),
@@ -368,6 +380,7 @@ pub(crate) fn connection_error(target: &Target, error: &ConnectionError) -> RpcE
             _ => return unreachable(target, &error.to_string()),
         }
     }
+
     let code = match error {
         ConnectionError::TransportError(e) => Some(u64::from(e.code)),
         ConnectionError::ConnectionClosed(close) => Some(u64::from(close.error_code)),

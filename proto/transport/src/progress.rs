@@ -1,4 +1,5 @@
-//! Timeouts that restart whenever data moves, so that a transfer of any size fits a link of any speed.
+//! Timeouts that restart whenever data moves, so that a large transfer over a slow link does not
+//! time out.
 //!
 //! The transport [reports](report) progress to every [`timeout`] and [`Progress::track`] that encloses the running
 //! future. A server passes its progress on to the caller, so a client also waits for a slow relay between two nodes.
@@ -10,14 +11,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 
-/// Bytes that count as progress. A peer cannot keep a call open with a trickle.
+/// Number of transferred bytes that count as progress, so that a peer cannot keep a call open with
+/// a trickle.
 const STEP: usize = 8 << 10;
-/// Interval at which progress is passed on to a remote caller, or to work that shares it.
+/// Interval at which progress is passed on to a remote caller, or to a future that waits in
+/// `Progress::share`.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(200);
 /// How long the remaining slots of a put may make no progress once there are enough receipts. Internal and unstable.
 #[doc(hidden)]
 pub const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
 
+/// A link in the chain of progress trackers that enclose the running future, from the innermost
+/// outwards.
 struct Scope {
     progress: Progress,
     outer: Option<Arc<Scope>>,
@@ -73,7 +78,7 @@ impl Progress {
 
     /// Adds `work` to the group.
     pub fn track<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
-        // Each wrapper would otherwise double the size of the future.
+        // Box the future, because each wrapper would otherwise double its size.
         let work = Box::pin(work);
         let progress = self.clone();
         async move {
@@ -103,7 +108,8 @@ impl Progress {
         }
     }
 
-    /// Runs `work`, which waits for the group, and reports the group's progress as its own.
+    /// Runs `work`, which is waiting for this group, and reports the group's progress to the
+    /// timeouts that enclose `work`.
     pub async fn share<F: Future>(&self, work: F) -> F::Output {
         let mut work = std::pin::pin!(work);
         let started = Instant::now();
@@ -113,6 +119,7 @@ impl Progress {
                 .filter(|last| *last > started)
                 .into_iter()
                 .for_each(report_at);
+
             if let Ok(output) = outcome {
                 return output;
             }
@@ -154,6 +161,7 @@ mod tests {
         let spawned =
             async { tokio::spawn(inherit(timeout(LIMIT, transfer_for_three_seconds(STEP)))).await };
         assert!(matches!(timeout(LIMIT, spawned).await, Ok(Ok(Ok(())))));
+
         assert!(
             timeout(LIMIT, transfer_for_three_seconds(100))
                 .await
@@ -166,6 +174,7 @@ mod tests {
         let group = Progress::default();
         let started = Instant::now();
         tokio::spawn(group.track(transfer_for_three_seconds(STEP)));
+
         assert!(
             timeout(
                 LIMIT,

@@ -3,7 +3,8 @@
 use rustls::CipherSuite;
 use rustls::crypto::CryptoProvider;
 
-/// Prefers AES-128, which is as strong as the certificates' keys, and has ten rounds instead of fourteen.
+/// Returns the crypto provider. It prefers AES-128, which is as strong as the certificates' keys
+/// and needs ten rounds where AES-256 needs fourteen.
 pub(crate) fn provider() -> CryptoProvider {
     let mut provider = rustls::crypto::aws_lc_rs::default_provider();
     provider

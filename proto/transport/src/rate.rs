@@ -23,6 +23,7 @@ struct Bucket {
 }
 
 impl Rate {
+    /// Returns the level of a full bucket, in thousandths of a call.
     fn full(self) -> u64 {
         u64::from(self.burst) * 1000
     }
@@ -69,12 +70,14 @@ impl<K: Ord + Clone> Rates<K> {
             self.buckets
                 .retain(|_, bucket| rate.refilled(*bucket, now) < rate.full());
         }
+
         let new = Bucket {
             left: rate.full(),
             at: now,
         };
         let bucket = self.buckets.entry(who.clone()).or_insert(new);
         let left = rate.refilled(*bucket, now);
+
         // Advance only by whole milliseconds, so that the remaining fraction is credited later.
         let at =
             bucket.at + Duration::from_millis(now.saturating_sub(bucket.at).as_millis() as u64);
@@ -113,6 +116,7 @@ mod tests {
         let mut rates = Rates::new();
         assert_eq!(granted(&mut rates, 1, 0, 9), 3);
         assert_eq!(granted(&mut rates, 2, 0, 9), 3, "each has its own");
+
         assert_eq!(granted(&mut rates, 1, 99, 9), 0);
         assert_eq!(granted(&mut rates, 1, 100, 9), 1);
         assert_eq!(granted(&mut rates, 1, 350, 9), 2);
@@ -126,6 +130,7 @@ mod tests {
             3,
             "and no more than a burst is saved up"
         );
+
         let steady = (0..10_000u64)
             .map(|ms| granted(&mut rates, 3, ms, 2))
             .sum::<usize>();
@@ -138,6 +143,7 @@ mod tests {
         for who in 0..2 * PRUNE_THRESHOLD as u32 {
             rates.take_at(&who, RATE, Duration::from_secs(u64::from(who)));
         }
+
         assert!(
             rates.buckets.len() <= PRUNE_THRESHOLD + 1,
             "{}",

@@ -56,6 +56,7 @@ impl Renewal {
                 tokio::time::sleep(due.min(CLOCK_CHECK_INTERVAL)).await;
                 continue;
             }
+
             let left = peer.remaining(now);
             let pause = (left / 10).clamp(MIN_RETRY, RETRY);
             match self.switch_certificate(&endpoint).await {
@@ -107,6 +108,7 @@ impl Renewal {
         let identity = Identity::load(&self.folder).map_err(RpcError::internal)?;
         let key = identity.key_pair().map_err(RpcError::internal)?;
         let csr = certificate_request(&key).map_err(RpcError::internal)?;
+
         let issued = match &self.by {
             RenewBy::Issuer(issuer, lifetime) => {
                 let peer = identity.peer();
@@ -134,6 +136,7 @@ impl Renewal {
                 }
             }
         };
+
         self.keep(&identity, &issued)
     }
 
@@ -147,6 +150,7 @@ impl Renewal {
                 "has already expired according to the local clock",
             ));
         }
+
         let early = peer.is_ahead(now).then(|| {
             let seconds = peer.begins_ms.saturating_sub(now).div_ceil(1000);
             clock_skew_error(&format!(
@@ -159,6 +163,7 @@ impl Renewal {
         {
             return Err(error.clone());
         }
+
         // Write the previous certificate first, so that a crash leaves a usable one. A certificate that is
         // not valid yet is useless as a fallback.
         if !before.peer().is_ahead(now) {
@@ -171,6 +176,7 @@ impl Renewal {
             &[&issued.certificate, &issued.issuer],
         )
         .map_err(RpcError::internal)?;
+
         match early {
             Some(error) => Err(error),
             None => Identity::load(&self.folder).map_err(RpcError::internal),
@@ -193,9 +199,11 @@ fn check(before: &Identity, issued: &IssuedCertificate) -> Result<Peer, RpcError
             format!("the new certificate has a different {what}"),
         )
     };
+
     if issued.ca != before.ca.as_ref() {
         return Err(wrong("CA"));
     }
+
     let peer =
         Peer::of_certificate(&issued.certificate.as_slice().into()).map_err(RpcError::internal)?;
     if peer.actor() != before.peer().actor() || peer.cluster != before.cluster() {

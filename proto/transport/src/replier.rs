@@ -10,8 +10,9 @@ use crate::holders::{Answers, FREE_ANSWER, READER_STALL_TIMEOUT};
 use crate::progress::{self, Meter, Progress};
 use crate::stream::SendStream;
 
-/// Bytes per second at which a caller must read a large response header. quinn does not show how much of a finished
-/// stream is acknowledged.
+/// Minimum rate in bytes per second at which a caller must read a large response header. The
+/// timeout is derived from this rate, because quinn does not report how much of a finished stream
+/// is acknowledged.
 const SLOWEST_READER: u64 = 64 << 10;
 /// Stream error code for a response that the caller did not read, or a request that the server will not read.
 pub(crate) const NOT_READ: u32 = 2;
@@ -53,6 +54,7 @@ impl Replier {
                 if let Ok(output) = tokio::time::timeout(progress::INTERVAL, &mut work).await {
                     return output;
                 }
+
                 if self.reports_progress && progress.last() > reported {
                     reported = progress.last();
                     // A caller that does not read must not hold up the work.
@@ -83,8 +85,10 @@ impl Replier {
             Err(error) => tracing::debug!(name: "a_call_was_refused", %error, "call rejected"),
             Ok(_) => {}
         }
+
         let mut frame = Bytes::from(codec::encode_frame(&answer));
         drop(answer);
+
         let mut place = None;
         if frame.len() > FREE_ANSWER {
             match self.answers.take(frame.len()) {
@@ -93,6 +97,7 @@ impl Replier {
                 Err(busy) => frame = Bytes::from(codec::encode_frame(&Err::<Response, _>(busy))),
             }
         }
+
         let limit = READER_STALL_TIMEOUT + Duration::from_secs(frame.len() as u64 / SLOWEST_READER);
         if self.write(frame).await.is_err() {
             return;

@@ -98,10 +98,12 @@ mod tests {
             node: member.name,
             address: member.address,
         };
+
         runtime().block_on(async {
             let client = Endpoint::client(&user).unwrap();
             client.call(&target, &STATUS, LIMIT).await.unwrap();
             let connection = client.pool.get(&target).await.unwrap();
+
             killed.shutdown_background();
             let again = async {
                 loop {
@@ -114,6 +116,7 @@ mod tests {
             };
             let again = tokio::time::timeout(LIMIT, again).await.unwrap();
             tokio::spawn(async move { again.serve(FixedResponder::new(Ok(Response::Done))).await });
+
             let ended = tokio::time::timeout(LIMIT, connection.closed())
                 .await
                 .unwrap();

@@ -80,6 +80,7 @@ impl<K: Ord + Clone> Room<K> {
                 given.await;
             }
         };
+
         match tokio::time::timeout(limit, growing).await {
             Ok(()) => Ok(place),
             Err(_) => place.grow(amount).map(|()| place),
@@ -171,6 +172,7 @@ mod tests {
         let first = room.try_take("a", false, 40).unwrap();
         let second = room.try_take("b", false, 30).unwrap();
         assert_eq!(second.grow(1), Err(Refusal::All));
+
         let limit = Duration::from_secs(10);
         let (taken, ()) =
             tokio::join!(room.take("b", false, 20, limit), async move { drop(first) });
@@ -184,10 +186,13 @@ mod tests {
             },
             "and gives it back"
         );
+
         let never = room.take("b", false, 31, Duration::from_millis(1)).await;
         assert_eq!(never.err(), Some(Refusal::Own));
+
         second.force(200);
         assert_eq!(room.standing(&"c").room, 230);
+
         drop(second);
         assert_eq!(room.standing(&"c"), Standing::default());
     }

@@ -101,7 +101,8 @@ impl Endpoint {
     /// Serves calls until the endpoint is closed.
     pub async fn serve<H: Handler>(&self, handler: Arc<H>) {
         while let Some(incoming) = self.sockets.main.accept().await {
-            // An unvalidated address may be forged, so it must not use the handshake slots of its owner.
+            // An unvalidated source address may be forged. Charge its handshake to a shared
+            // placeholder address, so that it cannot use up the real owner's slots.
             let anonymous = IpAddr::from([0; 4]);
             let handshakes = self.holders.handshakes();
             let is_quiet = handshakes.standing(&anonymous).own < UNVALIDATED_HANDSHAKES;
@@ -115,6 +116,7 @@ impl Endpoint {
             }) else {
                 continue;
             };
+
             let Some(tls) = &self.server_tls else { return };
             let config = server_config(
                 &tls.quic,
@@ -122,6 +124,7 @@ impl Endpoint {
                 self.sockets.small_buffers(),
                 FIRST_WINDOW,
             );
+
             let serving = self.serving(&handler);
             wmall_tasks::spawn(async move {
                 let from = source(incoming.remote_address().ip());
@@ -138,6 +141,7 @@ impl Endpoint {
                 let Ok(shaking) = place else {
                     return incoming.refuse();
                 };
+
                 match incoming.accept_with(Arc::new(config)) {
                     Ok(connecting) => {
                         match tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await {
@@ -185,8 +189,8 @@ pub fn admit(
     }
 }
 
-/// Sends a QUIC Retry to an unvalidated source address, so that spoofed packets create no state on the
-/// server.
+/// Sends a QUIC Retry to an unvalidated source address and returns `None`, so that spoofed packets
+/// create no state on the server. Returns any other connection attempt unchanged.
 fn validated(incoming: quinn::Incoming) -> Option<quinn::Incoming> {
     if !incoming.remote_address_validated() && incoming.may_retry() {
         let _ = incoming.retry();
@@ -232,19 +236,23 @@ impl<H: Handler> Serving<H> {
         let Some(peer) = peer_of(&connection).filter(|p| p.cluster == self.cluster) else {
             return connection.close(CLOSED_OTHER_CLUSTER.into(), b"another cluster");
         };
+
         let client = self.holders.client(&peer);
         let Ok((_place, own, all)) = client.connect() else {
             tracing::debug!(peer = %client.holder, "too many connections");
             return connection.close(CLOSED_TOO_MANY.into(), b"too many connections");
         };
+
         let mut window = first_window_of(own, all);
         set_windows(&connection, window);
         let mut measure = tokio::time::interval_at(Instant::now() + MEASURE_EVERY, MEASURE_EVERY);
         measure.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         let ends = tokio::time::sleep(peer.remaining(now_ms()).min(LONGEST_SLEEP));
         tokio::pin!(ends);
         let reports_progress = crate::tls::version(&connection) >= 3;
         let mut calls = JoinSet::new();
+
         loop {
             if peer.is_revoked(&self.revoked.borrow_and_update()) {
                 tracing::info!(
@@ -255,6 +263,7 @@ impl<H: Handler> Serving<H> {
                 calls.abort_all();
                 return connection.close(CLOSED_REVOKED.into(), b"revoked");
             }
+
             tokio::select! {
                 stream = connection.accept_bi() => {
                     let Ok((send, receive)) = stream else { break };
@@ -285,6 +294,7 @@ impl<H: Handler> Serving<H> {
                 }
             }
         }
+
         // The peer has disconnected, but its calls still run to completion.
         calls.detach_all();
     }
@@ -335,6 +345,7 @@ async fn serve_call<H: Handler>(
         client,
         _place,
     } = caller;
+
     let reading = replier.reporting(progress::timeout(
         HEADER_TIMEOUT,
         read_request(&mut receive, &client),
@@ -350,6 +361,7 @@ async fn serve_call<H: Handler>(
         Err(_) => return,
     };
     replier.may_forward = may_forward;
+
     let kind = request.kind();
     if !peer.role.may_call(kind) {
         let reason = format!("the {} role may not call {}", peer.role, kind.as_str());
@@ -359,6 +371,7 @@ async fn serve_call<H: Handler>(
     if let Err(busy) = client.charge_items(request.items()) {
         return replier.send(Err(busy)).await;
     }
+
     let _frame = Frame::with_peer(kind.as_str(), peer.node.as_str());
     let (about, span) = wmall_traces::answer(kind.as_str(), &peer.actor(), trace);
     // A handler's future is kilobytes large. Boxing it avoids a copy for each future that wraps it.
@@ -371,10 +384,11 @@ async fn serve_call<H: Handler>(
     handling.instrument(span).instrument(about).await;
 }
 
-/// A request with its prefixes.
+/// A decoded request, with the trace context and the forwarding flag that preceded it on the
+/// stream.
 struct Header {
     request: Request,
-    /// Held until the call ends.
+    /// The memory reservation for the header. Held until the call ends.
     memory: Reservation<Holder>,
     trace: Option<Carried>,
     may_forward: bool,
@@ -391,6 +405,7 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
         .read_exact(&mut prefix)
         .await
         .map_err(|e| bad(e.to_string()))?;
+
     let may_forward = prefix == codec::FORWARD;
     if may_forward {
         receive
@@ -398,6 +413,7 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
             .await
             .map_err(|e| bad(e.to_string()))?;
     }
+
     let mut trace = None;
     if prefix == codec::TRACED {
         let mut carried = [0u8; Carried::BYTES];
@@ -411,11 +427,13 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
             .await
             .map_err(|e| bad(e.to_string()))?;
     }
+
     let length = codec::check_frame_length(prefix).map_err(|e| bad(e.to_string()))?;
     let place = client.header();
     let mut room = FREE_HEADER;
     let mut meter = Meter::default();
     let mut bytes = Vec::with_capacity(length.min(room));
+
     while bytes.len() < length {
         if bytes.len() == room {
             let step = HEADER_STEP.min(length - room);
@@ -425,6 +443,7 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
             bytes.reserve_exact(step);
             room += step;
         }
+
         let part = receive
             .read_more(length.min(room) - bytes.len())
             .await
@@ -432,6 +451,7 @@ async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Heade
         meter.add(part.len());
         bytes.extend_from_slice(&part);
     }
+
     let request = codec::decode(&bytes).map_err(|e| bad(e.to_string()))?;
     Ok(Header {
         request,

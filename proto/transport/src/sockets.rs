@@ -30,6 +30,7 @@ fn open(address: SocketAddr, resets: Option<ResetSecret>) -> io::Result<(quinn::
     let port = socket.socket.local_addr()?.port();
     let mut config = resets.map_or_else(ephemeral_config, |resets| resets.endpoint_config(port));
     tuning::take_large_datagrams(&mut config);
+
     let wrapped = TokioRuntime.wrap_udp_socket(socket.socket)?;
     let runtime = Arc::new(TokioRuntime);
     let quinn = quinn::Endpoint::new_with_abstract_socket(
@@ -79,10 +80,12 @@ impl Sockets {
         if reaches(self.main.local_addr()?.ip(), peer) {
             return Ok(self.main.clone());
         }
+
         let mut other = self.other.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(other) = &*other {
             return Ok(other.clone());
         }
+
         let any: IpAddr = if peer.is_ipv4() {
             Ipv4Addr::UNSPECIFIED.into()
         } else {
@@ -103,6 +106,7 @@ impl Sockets {
         for endpoint in std::iter::once(&self.main).chain(&other) {
             endpoint.close(0u32.into(), b"closing");
         }
+
         for endpoint in std::iter::once(&self.main).chain(&other) {
             endpoint.wait_idle().await;
         }

@@ -34,7 +34,8 @@ pub(crate) enum SendStream {
 }
 
 impl SendStream {
-    /// Sends the start of `bytes`, removes it, and returns its length. Cancel-safe.
+    /// Sends a prefix of `bytes`, advances `bytes` past it, and returns the number of bytes sent.
+    /// Cancel-safe.
     pub(crate) async fn write_some(&mut self, bytes: &mut Bytes) -> Result<usize, StreamError> {
         match self {
             Self::Quic(stream) => Ok(stream
@@ -52,7 +53,7 @@ impl SendStream {
         Ok(())
     }
 
-    /// Marks the end, unless the stream is closed already.
+    /// Ends the stream, unless it is already closed.
     pub(crate) fn finish(&mut self) {
         match self {
             Self::Quic(stream) => drop(stream.finish()),
@@ -109,7 +110,7 @@ impl RecvStream {
         Ok(())
     }
 
-    /// Discards the rest. Over QUIC, the peer is told to stop sending.
+    /// Discards the rest of the stream. Over QUIC, the peer is told to stop sending.
     pub(crate) fn stop(self, code: u32) {
         if let Self::Quic(mut stream) = self {
             let _ = stream.stop(code.into());

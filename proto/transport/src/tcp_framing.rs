@@ -13,7 +13,8 @@ use tokio::sync::mpsc;
 use tokio_rustls::TlsStream;
 
 const MAX_FRAME: usize = 256 << 10;
-/// rustls reads at most one record at a time, which would cost a system call each.
+/// Size of the socket's read buffer. rustls reads at most one record at a time, so without a buffer
+/// each record would cost a system call.
 const READ_BUFFER: usize = 128 << 10;
 /// The client sends this many bytes after the handshake, and the server returns them once it has admitted the
 /// connection. A path that drops full-sized packets fails here, and not in a call.
@@ -82,6 +83,7 @@ pub(crate) struct FrameReceiver {
     parts: mpsc::Receiver<Bytes>,
     unread: Bytes,
     has_ended: bool,
+    /// Keeps the exchange's `reset` channel open while this receiver exists.
     _in_use: mpsc::Sender<()>,
 }
 
@@ -105,11 +107,13 @@ pub(crate) struct Linger {
     pub(crate) discarded_bytes: usize,
 }
 
-/// The connection's end of one call.
+/// The connection's side of one call. It moves frames between the socket and the call's
+/// `FrameSender` and `FrameReceiver`.
 pub(crate) struct Exchange {
     outgoing: mpsc::Receiver<Bytes>,
     incoming: mpsc::Sender<Bytes>,
-    /// Closed once both directions are dropped.
+    /// Receives a message if the call is reset, and closes once the call's sender and receiver are
+    /// both dropped.
     reset: mpsc::Receiver<()>,
 }
 
@@ -129,6 +133,7 @@ impl Exchange {
             has_ended: false,
             _in_use: handle,
         };
+
         (
             Self {
                 outgoing,
@@ -202,6 +207,8 @@ async fn write_frames(
     }
 }
 
+/// Forwards incoming frames to `parts` until the empty frame that ends the direction. If the
+/// receiver has been dropped, discards up to `may_discard` bytes and then fails.
 async fn read_frames(
     mut reader: impl AsyncRead + Unpin,
     parts: mpsc::Sender<Bytes>,
@@ -232,7 +239,8 @@ async fn read_frames(
     }
 }
 
-/// Reads up to `most` bytes, and waits only for the first, so that timeouts see the progress of a slow link.
+/// Reads up to `most` bytes, but waits only for the first byte, so that timeouts see the progress
+/// of a slow link.
 async fn read_available(
     reader: &mut (impl AsyncRead + Unpin),
     buffer: &mut BytesMut,

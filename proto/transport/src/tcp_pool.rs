@@ -1,4 +1,5 @@
-//! TCP connections for the calls with large bodies, which cost less CPU time there than over QUIC.
+//! A pool of TCP connections for calls with large bodies, which cost less CPU time over TCP than
+//! over QUIC.
 //!
 //! A call never waits for TCP. If no connection is idle, the call uses QUIC, and starts a dial for later calls. A blocked
 //! port therefore costs only speed. Each TCP connection ends with the QUIC connection to the same peer, which detects
@@ -28,7 +29,7 @@ use crate::tcp_framing::{
 };
 use crate::tls::{DATA_PATH_VERSION, tcp_peer, version};
 
-/// Smaller bodies stay on QUIC.
+/// Minimum body size for TCP. Smaller bodies stay on QUIC.
 const MIN_BULK_BYTES: u64 = 192 << 10;
 const MAX_PER_PEER: usize = 24;
 /// Time after which an idle connection is closed. It is shorter than a put's timeout, so that a retry does not pick
@@ -71,7 +72,8 @@ struct PeerConnections {
 }
 
 impl PeerConnections {
-    /// The number of connections at most doubles with each round of dials, so a short transfer makes few handshakes.
+    /// Returns whether another dial may start. The number of connections about doubles with each
+    /// round of dials, so a short transfer makes few handshakes.
     fn may_dial(&self) -> bool {
         self.dialling <= self.established
             && self.dialling + self.established < MAX_PER_PEER
@@ -147,10 +149,13 @@ impl TcpPool {
         None
     }
 
+    /// Dials a TCP connection and carries calls over it until it fails, stays idle for too long, or
+    /// `quic` closes.
     async fn run_connection(self: Arc<Self>, target: Target, quic: Connection) {
         let dialling =
             tokio::time::timeout(SETUP_TIMEOUT, self.dial(&target, quic.remote_address()));
         let dialled = dialling.await.map_err(io::Error::from).flatten();
+
         self.update(&target, |peer| {
             peer.dialling -= 1;
             match &dialled {
@@ -199,7 +204,8 @@ impl TcpPool {
         Ok(connection)
     }
 
-    /// Offers a connection to callers, until it expires or the peer closes it.
+    /// Registers the connection as idle and waits for its next call. Returns `None` after the idle
+    /// timeout, or if the peer closes the connection.
     async fn next_call(
         &self,
         target: &Target,

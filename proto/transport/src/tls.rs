@@ -115,6 +115,7 @@ pub(crate) fn join_server(identity: &Identity) -> Result<Arc<QuicServerConfig>, 
     chain.push(identity.ca.clone());
     let provider = provider();
     let key = CertifiedKey::from_der(chain, identity.key.clone_key(), &provider)?;
+
     let config = rustls::ServerConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_no_client_auth()
@@ -130,6 +131,7 @@ pub(crate) fn join_client(ca_fingerprint: [u8; 32]) -> Result<Arc<QuicClientConf
         fingerprint: ca_fingerprint,
         provider: provider.clone(),
     });
+
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
@@ -163,11 +165,13 @@ impl ServerCertVerifier for PinnedCa {
         if peer.role != Role::Metadata {
             return Err(CertificateError::ApplicationVerificationFailure.into());
         }
+
         let pinned = |c: &&CertificateDer<'_>| wmall_proto::ChunkId::of(c).0 == self.fingerprint;
         let ca = intermediates
             .iter()
             .find(pinned)
             .ok_or(CertificateError::UnknownIssuer)?;
+
         let roots = roots(&ca.clone().into_owned())?;
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, self.provider.clone())
             .build()

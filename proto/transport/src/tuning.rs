@@ -42,9 +42,11 @@ const LOOPBACK_WINDOW: u64 = 1 << 20;
 /// Time without any packet from the peer after which a connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// A keep-alive restarts its sender's idle timer, so it has the whole timeout for retransmissions.
+/// Keep-alive interval between machines. It can be longer, because sending a keep-alive restarts
+/// the sender's idle timer, which leaves the whole timeout for retransmissions.
 const REMOTE_KEEP_ALIVE: Duration = Duration::from_millis(2500);
-/// The round trip that is assumed until one is measured. A lost handshake packet is sent again after three.
+/// The round-trip time that is assumed until it has been measured. A lost handshake packet is
+/// retransmitted after three times this value.
 const INITIAL_ROUND_TRIP: Duration = Duration::from_millis(120);
 
 /// Returns the initial window in bytes for a principal's connection number `own`: the full window for the
@@ -72,6 +74,7 @@ pub(crate) struct Socket {
 
 pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
     let socket = open(address)?;
+
     // The forced variants ignore the sysctl limit but need `CAP_NET_ADMIN`. The normal ones are silently
     // capped.
     if sockopt::set_socket_recv_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
@@ -80,6 +83,7 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
     if sockopt::set_socket_send_buffer_size_force(&socket, SOCKET_BUFFER).is_err() {
         sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER)?;
     }
+
     let granted =
         sockopt::socket_recv_buffer_size(&socket)?.min(sockopt::socket_send_buffer_size(&socket)?);
     if granted < SMALL_BUFFER {
@@ -89,6 +93,7 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<Socket> {
             "small UDP buffers; raise net.core.rmem_max and net.core.wmem_max for full speed"
         );
     }
+
     Ok(Socket {
         socket,
         buffer_bytes: granted,
@@ -104,6 +109,7 @@ pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
     if !v6.ip().is_unspecified() {
         return UdpSocket::bind(address);
     }
+
     let both = || {
         let socket = rustix::net::socket_with(
             AddressFamily::INET6,
@@ -115,6 +121,7 @@ pub(crate) fn open(address: SocketAddr) -> std::io::Result<UdpSocket> {
         rustix::net::bind(&socket, &v6)?;
         Ok(UdpSocket::from(socket))
     };
+
     match both() {
         Err(Errno::AFNOSUPPORT | Errno::ADDRNOTAVAIL) => {
             UdpSocket::bind((std::net::Ipv4Addr::UNSPECIFIED, v6.port()))
@@ -133,6 +140,7 @@ pub(crate) fn take_large_datagrams(config: &mut EndpointConfig) {
 pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<TransportConfig> {
     let window = window.min(FULL_WINDOW);
     let bytes = |n: u64| VarInt::from_u32(u32::try_from(n).unwrap_or(u32::MAX));
+
     let mut config = TransportConfig::default();
     config
         .receive_window(bytes(window))
@@ -145,6 +153,7 @@ pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<T
         .datagram_receive_buffer_size(None)
         .keep_alive_interval(Some(KEEP_ALIVE))
         .max_idle_timeout(IdleTimeout::try_from(IDLE_TIMEOUT).ok());
+
     set_path(&mut config, peer, small_buffers);
     Arc::new(config)
 }
@@ -160,6 +169,7 @@ fn set_path(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
         let mut cubic = CubicConfig::default();
         cubic.initial_window(LOOPBACK_WINDOW);
         config.congestion_controller_factory(Arc::new(cubic));
+
         config
             .initial_mtu(if small_buffers { 8_952 } else { LOOPBACK_MTU })
             .mtu_discovery_config(None)
@@ -167,6 +177,7 @@ fn set_path(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
     } else {
         let mut discovery = MtuDiscoveryConfig::default();
         discovery.upper_bound(NETWORK_MTU_BOUND);
+
         config
             .initial_mtu(1200)
             .mtu_discovery_config(Some(discovery))
@@ -199,6 +210,7 @@ mod tests {
             (FIRST_WINDOW, FIRST_WINDOW)
         );
         assert_eq!((first(1, 64), first(1, 1024)), (8 * MIB, MIB / 2));
+
         let of_one: u64 = (1..=256).map(|n| first(n, n)).sum();
         assert!(of_one < 2 * FULL_WINDOW + 256 * FIRST_WINDOW, "{of_one}");
     }
@@ -218,6 +230,7 @@ mod tests {
             (window_of(256, 256), window_of(1, 64)),
             (FIRST_WINDOW, 8 * MIB)
         );
+
         for n in 1..=256 {
             assert!(n * window_of(n, n) <= FULL_WINDOW, "{n}");
         }

@@ -29,15 +29,18 @@ fn peer() -> Peer {
 fn a_certificate_is_due_after_two_thirds_and_when_it_lies_ahead() {
     let peer = peer();
     let hours = |n: u64| n * SKEW_MS;
+
     assert_eq!(peer.due_in(hours(99)), 21 * HOUR);
     assert_eq!(peer.due_in(hours(100)), 20 * HOUR);
     assert_eq!(peer.due_in(hours(120) - 1), Duration::from_millis(1));
     assert!(peer.is_due(hours(120)) && peer.is_due(hours(131)));
+
     // Not valid yet by the local clock.
     assert!(peer.is_due(hours(99) - 1) && peer.is_due(0));
     let valid =
         [hours(99) - 1, hours(99), hours(130) - 1, hours(130)].map(|now| peer.is_valid(now));
     assert_eq!(valid, [false, true, true, false]);
+
     // A late time of issue in the serial number does not postpone the renewal.
     let late = Peer {
         issued_ms: hours(1000),
@@ -51,6 +54,7 @@ fn certificates_begin_before_they_are_issued() {
     let place = TestCluster::new();
     let now = SystemTime::now();
     let identity = Identity::load(&place.issue(Role::Data, "data-1", now)).unwrap();
+
     let seconds = |n: u64| n / 1000 * 1000;
     let Peer {
         issued_ms,
@@ -61,6 +65,7 @@ fn certificates_begin_before_they_are_issued() {
     assert_eq!(issued_ms, ms(now));
     assert_eq!(begins_ms, seconds(ms(now - HOUR)));
     assert_eq!(expires_ms, seconds(ms(now + LIFE)));
+
     // Clocks may differ by an hour.
     assert!(!identity.peer().is_ahead(ms(now - HOUR)));
     assert!(identity.peer().is_ahead(ms(now - HOUR) - 1000));
@@ -84,6 +89,7 @@ fn the_former_certificate_stands_in_while_the_newest_is_not_valid() {
     let now = SystemTime::now();
     let folder = two(&place, now, now - 20 * DAY);
     let issued = |at: SystemTime| Identity::load_at(&folder, ms(at)).unwrap().peer().issued_ms;
+
     // In order: newest not valid yet, both valid, previous expired, both expired, neither valid yet.
     assert_eq!(issued(now - 2 * HOUR), ms(now - 20 * DAY));
     assert_eq!(issued(now), ms(now));
@@ -100,11 +106,13 @@ fn a_former_certificate_of_another_key_does_not_count() {
     let stranger = TestCluster::new();
     let other = two(&stranger, now, now - 20 * DAY);
     std::fs::copy(other.join(FORMER_FILE), folder.join(FORMER_FILE)).unwrap();
+
     let early = ms(now - 2 * HOUR);
     assert_eq!(
         Identity::load_at(&folder, early).unwrap().peer().issued_ms,
         ms(now)
     );
+
     // Issuing a new identity into the directory removes the previous certificate.
     place.issue(Role::Data, "data-1", now);
     assert!(!folder.join(FORMER_FILE).exists());

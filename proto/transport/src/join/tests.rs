@@ -62,6 +62,7 @@ async fn a_joiner_goes_past_every_error() {
             issuer.answer(&request.csr, &subject(Role::Data, "data-1"))
         }),
     ];
+
     let name = NodeName::new("data-1").unwrap();
     let joined = join(&place.folder("joined"), &token(&well, metadata), &name)
         .await
@@ -82,6 +83,7 @@ async fn the_leaders_word_on_a_token_is_final() {
         }),
         open(&identities[2], follows),
     ];
+
     let name = NodeName::new("data-1").unwrap();
     let refused = join(
         &place.folder("refused"),
@@ -89,6 +91,7 @@ async fn the_leaders_word_on_a_token_is_final() {
         &name,
     )
     .await;
+
     let JoinError::Refused(error) = refused.unwrap_err() else {
         panic!("another error")
     };
@@ -123,6 +126,7 @@ fn a_joiner_that_gives_up_names_all() {
         let name = NodeName::new(format!("metadata-{}", member + 1)).unwrap();
         said.record(&name, RpcError::new(ErrorCode::Unreachable, reason));
     }
+
     let error = join_timeout_error(&said);
     assert_eq!(error.code, ErrorCode::Unreachable);
     assert_eq!(

@@ -72,20 +72,24 @@ async fn members_that_refuse_everybody_are_passed_over() {
         distrustful(&place, "metadata-2"),
         third,
     ];
+
     // Try every call method, with the failing members first in the list.
     assert_eq!(
         asker(&place, &addresses).call(&STATUS).await,
         Ok(Response::Done)
     );
+
     let until = asker(&place, &addresses)
         .call_until(&STATUS, Instant::now() + LONG)
         .await;
     assert_eq!(until, Ok(Response::Done));
+
     let any = asker(&place, &addresses);
     for _ in 0..addresses.len() {
         assert_eq!(any.call_any(&STATUS, LONG).await, Ok(Response::Done));
         assert_eq!(any.call_around(&STATUS, LONG).await, Ok(Response::Done));
     }
+
     assert_eq!(any.call_each(&STATUS).await, Ok(vec![Response::Done]));
     assert_eq!(well.asked(), 2 + 2 * addresses.len() + 1);
 }
@@ -98,6 +102,7 @@ async fn what_all_members_refuse_is_denied_and_names_them() {
         distrustful(&place, "metadata-2"),
     ];
     let members = asker(&place, &addresses);
+
     // All members have rejected the call, so it returns before the deadline.
     let until = members
         .call_until(&STATUS, Instant::now() + LONG)
@@ -105,6 +110,7 @@ async fn what_all_members_refuse_is_denied_and_names_them() {
         .unwrap_err();
     let around = members.call_around(&STATUS, LONG).await.unwrap_err();
     let each = members.call_each(&STATUS).await.unwrap_err();
+
     for error in [until, around, each] {
         assert_eq!(error.code, ErrorCode::Denied, "{error}");
         for member in &addresses {
@@ -125,6 +131,7 @@ async fn a_refusal_beats_silence_and_both_are_named() {
     let denies = FixedResponder::new(no(ErrorCode::Denied, "this would take the scope b:read"));
     let second = serve(&place.identity(Role::Metadata, "metadata-2"), denies);
     let members = asker(&place, &[silent(&socket, "metadata-1"), second]);
+
     let error = members.call(&STATUS).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Denied);
     let expected = format!(
@@ -146,6 +153,7 @@ async fn a_verdict_is_final_at_once() {
         let first = FixedResponder::new(no(code, "so it is"));
         let second = FixedResponder::new(Ok(Response::Done));
         let members = members(&place, &[&first, &second]);
+
         let expected = no(code, "so it is");
         assert_eq!(members.call(&STATUS).await, expected);
         let until = members.call_until(&STATUS, Instant::now() + LONG).await;
@@ -168,7 +176,9 @@ async fn one_members_own_trouble_leads_on_to_the_next() {
         let first = FixedResponder::new(no(code, "mine"));
         let second = FixedResponder::new(Ok(Response::Done));
         let members = members(&place, &[&first, &second]);
+
         assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
+
         // The next call starts at the member that responded.
         assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
         assert_eq!((first.asked(), second.asked()), (1, 2));
@@ -181,6 +191,7 @@ async fn each_member_is_asked_once_and_the_leaders_word_counts() {
     let leader = FixedResponder::new(no(ErrorCode::Internal, "a defect"));
     let others = [follower("metadata-2"), follower("metadata-2")];
     let members = members(&place, &[&others[0], &leader, &others[1]]);
+
     let error = members.call(&STATUS).await.unwrap_err();
     let reason = "metadata-1, metadata-3: does not lead; metadata-2: a defect";
     assert_eq!(error, RpcError::new(ErrorCode::Internal, reason));
@@ -198,15 +209,18 @@ async fn a_busy_leader_is_not_passed_over() {
     let other = follower("metadata-1");
     let third = follower("metadata-1");
     let first_asked = members(&place, &[&leader, &other, &third]);
+
     assert_eq!(
         first_asked.call(&STATUS).await.unwrap_err().code,
         ErrorCode::Busy
     );
     assert_eq!((leader.asked(), other.asked(), third.asked()), (1, 1, 0));
+
     let other = follower("metadata-2");
     let leader = full();
     let third = follower("metadata-2");
     let then_asked = members(&place, &[&other, &leader, &third]);
+
     assert_eq!(
         then_asked.call(&STATUS).await.unwrap_err().code,
         ErrorCode::Busy
@@ -222,6 +236,7 @@ async fn busy_former_leader_is_skipped() {
     let leader = FixedResponder::new(Ok(Response::Done));
     let follower = follower("metadata-3");
     let members = members(&place, &[&former, &follower, &leader]);
+
     assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
     assert_eq!(
         (former.asked(), follower.asked(), leader.asked()),
@@ -235,6 +250,7 @@ async fn a_member_that_may_lead_by_now_is_asked_once_more() {
     let first = follower("");
     let second = follower("metadata-1");
     let members = members(&place, &[&first, &second]);
+
     let error = members.call(&STATUS).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NotLeader);
     assert_eq!((first.asked(), second.asked()), (2, 1));
@@ -259,6 +275,7 @@ async fn a_leader_at_an_address_that_no_configuration_has_is_found_by_a_member_s
         follower(&leader.to_string()),
     );
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+
     // First a leader whose address has changed, then one that is missing from the configuration.
     for seeds in [
         vec![first.clone(), silent(&socket, "metadata-2")],
@@ -289,10 +306,12 @@ async fn the_map_s_members_are_asked_and_seeds_again_when_these_are_silent() {
     let other = served(1);
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let members = asker(&place, std::slice::from_ref(&seed));
+
     members.learn(&[]);
     members.learn(std::slice::from_ref(&other));
     assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
     assert_eq!((says[0].asked(), says[1].asked()), (0, 1));
+
     members.learn(&[silent(&socket, "metadata-3")]);
     let until = members.call_until(&STATUS, Instant::now() + LONG).await;
     assert_eq!(until, Ok(Response::Done));
@@ -310,6 +329,7 @@ async fn a_member_is_found_at_its_configured_address_when_the_map_s_is_dead() {
     let right = serve(&place.identity(Role::Metadata, "metadata-1"), says.clone());
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     let members = asker(&place, &[right]);
+
     members.learn(&[silent(&socket, "metadata-1")]);
     assert_eq!(members.call(&STATUS).await, Ok(Response::Done));
 }
@@ -325,6 +345,7 @@ async fn dials_host_names_and_both_address_families() {
     let serving = endpoint.clone();
     let handler = says.clone();
     tokio::spawn(async move { serving.serve(handler).await });
+
     for host in ["localhost", "127.0.0.1", "[::1]"] {
         let member = format!("metadata-1={host}:{port}").parse().unwrap();
         assert_eq!(
@@ -333,6 +354,7 @@ async fn dials_host_names_and_both_address_families() {
             "{host}"
         );
     }
+
     let nowhere = format!("metadata-1=no-such-host.invalid:{port}")
         .parse()
         .unwrap();

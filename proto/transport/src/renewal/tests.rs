@@ -26,6 +26,7 @@ impl Handler for RenewHandler {
         let Request::Metadata(MetadataRequest::Renew { csr }) = request else {
             return;
         };
+
         let subject = Subject {
             role: peer.role,
             node: peer.node,
@@ -56,12 +57,14 @@ impl Setting {
             issuer: place.issuer(),
             clock: Mutex::new(SystemTime::now()),
         });
+
         let issuing = serve(
             &place.identity(Role::Metadata, "metadata-9"),
             member.clone(),
         );
         let mut addresses = refusing.to_vec();
         addresses.push(issuing);
+
         let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
         let members = Arc::new(Members::new(endpoint, &addresses));
         Self {
@@ -106,6 +109,7 @@ async fn a_renewal_goes_past_every_error() {
         refuses("metadata-2", ErrorCode::BadRequest),
     ];
     let setting = Setting::new(&place, &refusing);
+
     let now = SystemTime::now();
     assert_eq!(
         setting.renew_at(now).await.unwrap().peer().issued_ms,
@@ -120,6 +124,7 @@ async fn a_certificate_of_an_issuer_that_is_ahead_waits() {
     let setting = Setting::new(&place, &[]);
     let now = SystemTime::now();
     let before = setting.shown_at(now);
+
     let ahead = now + 40 * DAY;
     let error = setting.renew_at(ahead).await.unwrap_err();
     assert!(
@@ -128,9 +133,11 @@ async fn a_certificate_of_an_issuer_that_is_ahead_waits() {
             .starts_with("the new certificate is not valid for another "),
         "{error}"
     );
+
     // The current certificate stays in use until the new one becomes valid.
     assert_eq!(setting.shown_at(now), before);
     assert_eq!(setting.shown_at(ahead), ms(ahead));
+
     // The issuer's clock is corrected.
     assert_eq!(
         setting.renew_at(now).await.unwrap().peer().issued_ms,
@@ -145,6 +152,7 @@ async fn pending_certificate_is_not_replaced_by_a_later_one() {
     let setting = Setting::new(&place, &[]);
     let now = SystemTime::now();
     let before = setting.shown_at(now);
+
     // To a node whose clock is three hours slow, the issuer appears ahead at every attempt.
     let first = now + 3 * HOUR;
     setting.renew_at(first).await.unwrap_err();
@@ -159,6 +167,7 @@ async fn a_certificate_that_has_ended_is_not_kept() {
     let setting = Setting::new(&place, &[]);
     let now = SystemTime::now();
     let before = setting.shown_at(now);
+
     let error = setting.renew_at(now - 31 * DAY).await.unwrap_err();
     assert_eq!(
         error.reason,
@@ -173,6 +182,7 @@ async fn next_shown(place: &TestCluster, folder: PathBuf) -> Peer {
     // Start with the newest certificate, like a process that was already running when the clock changed.
     let endpoint =
         Endpoint::server(loopback(), &Identity::with(&folder, CERT_FILE).unwrap()).unwrap();
+
     let (told, mut news) = tokio::sync::mpsc::unbounded_channel();
     let renewal = Renewal {
         folder,
@@ -181,6 +191,7 @@ async fn next_shown(place: &TestCluster, folder: PathBuf) -> Peer {
     let also = move |identity: &Identity| {
         let _ = told.send(identity.peer().clone());
     };
+
     let running = tokio::spawn(renewal.run(endpoint.clone(), also));
     let shown = news.recv().await.unwrap();
     running.abort();
@@ -193,12 +204,14 @@ async fn a_certificate_of_the_future_is_renewed_at_once() {
     let place = TestCluster::new();
     let ahead = SystemTime::now() + 40 * DAY;
     let folder = place.issue(Role::Metadata, "metadata-1", ahead);
+
     let shown = next_shown(&place, folder.clone()).await;
     assert!(
         shown.is_valid(now_ms()) && !shown.is_due(now_ms()),
         "{shown:?}"
     );
     assert_eq!(Identity::load(&folder).unwrap().peer(), &shown);
+
     // A certificate that is not valid yet is not kept as the fallback.
     assert!(!folder.join(FORMER_FILE).exists());
 }
@@ -209,6 +222,7 @@ async fn a_clock_that_was_set_back_brings_the_former_certificate_back() {
     let now = SystemTime::now();
     let folder = place.issue(Role::Metadata, "metadata-1", now - DAY);
     let former = Identity::load(&folder).unwrap();
+
     // Simulate a renewal that took place while the clock was ahead.
     let csr = certificate_request(&former.key_pair().unwrap()).unwrap();
     let subject = crate::testing::subject(Role::Metadata, "metadata-1");
@@ -218,5 +232,6 @@ async fn a_clock_that_was_set_back_brings_the_former_certificate_back() {
         .unwrap();
     std::fs::rename(folder.join(CERT_FILE), folder.join(FORMER_FILE)).unwrap();
     write_chain(&folder, CERT_FILE, &[&issued.certificate, &issued.issuer]).unwrap();
+
     assert_eq!(&next_shown(&place, folder).await, former.peer());
 }

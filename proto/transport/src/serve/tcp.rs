@@ -1,5 +1,5 @@
-//! Serves calls over TCP, on the port number of the endpoint's UDP socket. The identities, the handler and the limits on
-//! calls are those of QUIC.
+//! Serves calls over TCP, on the same port number as the endpoint's UDP socket. TCP and QUIC share
+//! the identities, the handler and the limits on calls.
 
 use std::io;
 use std::net::IpAddr;
@@ -35,10 +35,12 @@ const HANDSHAKES: Bounds = Bounds {
     first: 2,
     reserve: 0,
 };
-/// Much longer than the client's, so that no call races with the close.
+/// Time after which the server closes an idle connection. It is much longer than the client's idle
+/// timeout, so that no call races with the close.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
-/// The body of a rejected request is read to its end, because a close could destroy the response on its way.
+/// Limits on draining a rejected request. Its body is read to the end, because closing the
+/// connection early could discard the response in transit.
 const LINGER: Linger = Linger {
     time: READER_STALL_TIMEOUT,
     discarded_bytes: 2 * MAX_CHUNK_SIZE as usize,
@@ -99,7 +101,8 @@ impl Endpoint {
 }
 
 impl<H: Handler> Serving<H> {
-    /// Closes a connection that it does not admit. The peer learns the reason over QUIC.
+    /// Authenticates a TCP connection and serves its calls. A connection that is not admitted is
+    /// just closed, and the peer learns the reason over QUIC.
     async fn tcp_connection(
         self,
         acceptor: TlsAcceptor,

@@ -32,6 +32,7 @@ async fn one_holder_s_connections_leave_room_for_others() {
     let place = TestCluster::new();
     let server = server(&place);
     let hoarder = place.identity(Role::Client, "hoarder");
+
     let mut held = Vec::new();
     let refused = loop {
         let endpoint = Endpoint::client(&hoarder).unwrap();
@@ -45,6 +46,7 @@ async fn one_holder_s_connections_leave_room_for_others() {
         (256, ErrorCode::Busy),
         "{refused}"
     );
+
     for (role, name) in [
         (Role::Client, "other"),
         (Role::Admin, "operator"),
@@ -53,6 +55,7 @@ async fn one_holder_s_connections_leave_room_for_others() {
         let endpoint = Endpoint::client(&place.identity(role, name)).unwrap();
         endpoint.call(&server, &STATUS, TIMEOUT).await.unwrap();
     }
+
     held.pop().unwrap().close().await;
     // The server notices the closed connection after a short delay.
     let deadline = std::time::Instant::now() + TIMEOUT;
@@ -76,6 +79,7 @@ async fn declared_header_length_reserves_no_memory() {
         let identity = place.identity(Role::Client, name);
         Endpoint::client(&identity).unwrap()
     });
+
     let connection = byzantine.pool.get(&server).await.unwrap();
     let mut held = Vec::new();
     for _ in 0..400 {
@@ -83,6 +87,7 @@ async fn declared_header_length_reserves_no_memory() {
         send.write_all(&(8u32 << 20).to_le_bytes()).await.unwrap();
         held.push((send, receive));
     }
+
     // Headers larger than `HEADER_STEP` are still accepted, even from the misbehaving client.
     let large = MetadataRequest::Renew {
         csr: vec![7; 2 << 20],

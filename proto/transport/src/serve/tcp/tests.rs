@@ -63,7 +63,8 @@ struct Pair {
 }
 
 impl Pair {
-    /// Also returns the server's TCP port. A caller that keeps it has a port that never responds.
+    /// Starts a server and a client. Also returns a listener that occupies the server's TCP port:
+    /// drop it to let the server listen, or keep it to simulate a port that never responds.
     fn of(cluster: &TestCluster) -> (Self, std::net::TcpListener) {
         let identity = cluster.identity(Role::Data, "data-1");
         let bind = || {
@@ -173,7 +174,7 @@ async fn server_disconnects_frozen_and_revoked_clients() {
     let (pair, _) = Pair::of(&cluster);
     drop(pair.open_on_tcp(ECHO).await);
 
-    // This client has no QUIC connection, whose end would make it leave.
+    // This client has no QUIC connection, so it does not disconnect by itself when QUIC closes.
     let thief = cluster.identity(Role::Client, "thief");
     let (_, connector) = crate::tls::client(
         &thief,
