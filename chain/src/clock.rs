@@ -44,10 +44,13 @@ impl Clock {
 }
 
 impl Reading {
+    /// Advances the clock to the instant `at`, slews it towards `wall_ms`, and returns the new
+    /// time.
     fn read(&mut self, at: Instant, wall_ms: u64) -> u64 {
         let passed = at.saturating_duration_since(self.at).as_millis() as u64;
         // Carry the fraction of a millisecond over to the next reading.
         self.at += std::time::Duration::from_millis(passed);
+
         let plain = self.time_ms + passed;
         let step = (self.rest_ms + passed) / SLEW;
         self.rest_ms = (self.rest_ms + passed) % SLEW;
@@ -80,6 +83,7 @@ mod tests {
                 time_ms: 10_000_000,
                 rest_ms: 0,
             };
+
             let mut last = clock.time_ms;
             for passed in (every_ms..=1_000_000u64).step_by(every_ms as usize) {
                 let wall = (10_000_000 + passed as i64 + jump) as u64;
@@ -91,6 +95,7 @@ mod tests {
                 );
                 last = now;
             }
+
             let towards = last as i64 - 11_000_000;
             assert_eq!(towards, jump.signum() * 5_000);
         }

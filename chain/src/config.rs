@@ -153,6 +153,7 @@ impl Config {
                 .for_each(|relative| config::beside(path, relative));
         }
         raw.ops.iter_mut().for_each(|ops| ops.beside(path));
+
         raw.validate().map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why,
@@ -195,6 +196,7 @@ impl RawConfig {
         if self.pool_transactions == 0 {
             return Err("`pool_transactions` is 0, so every transaction would be rejected".into());
         }
+
         let mut dialled = self
             .advertise
             .iter()
@@ -205,6 +207,7 @@ impl RawConfig {
                  validators can reach"
             ));
         }
+
         let is_origin = |origin: &&String| {
             let host = origin
                 .strip_prefix("https://")
@@ -221,6 +224,7 @@ impl RawConfig {
                 "{origin:?} in `rpc.allowed_origins` is not SCHEME://HOST[:PORT], without a path or `*`"
             ));
         }
+
         match &self.rpc {
             Some(rpc) if !rpc.listen.ip().is_loopback() && rpc.access.is_none() => Err(format!(
                 "`rpc.listen` is {}, which is not a loopback address; add `[rpc.access]` to control who \
@@ -244,12 +248,14 @@ mod tests {
             std::fs::write(&path, format!("name = 'v'\nlisten = '[::]:7600'\n{more}")).unwrap();
             Config::load(&path)
         };
+
         let ops = load("[ops]\nlisten = '127.0.0.1:7601'\ntoken = 'token'")
             .unwrap()
             .raw
             .ops
             .unwrap();
         assert_eq!(ops.token, Some(directory.path().join("token")));
+
         assert!(load("advertise = 'v.example:7600'").is_ok());
         assert!(
             load("advertise = '[::]:7600'")

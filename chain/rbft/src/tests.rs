@@ -52,6 +52,7 @@ impl Cluster {
             ..Config::default()
         };
         let keys: Vec<PublicKey> = (0..4).map(|n| *set.key(Seat(n)).unwrap()).collect();
+
         let replica = |n: u16| {
             let own = (keys[usize::from(n)], Box::new(signer(n)) as Box<dyn Signer>);
             Rbft::new(CHAIN, config, own, Durable::new(set.clone())).unwrap()
@@ -62,6 +63,7 @@ impl Cluster {
         let executed = vec![Vec::new(); 4];
         let batches = BTreeMap::new();
         let disks = vec![Durable::new(set); 4];
+
         Self {
             replicas,
             keys,
@@ -83,6 +85,7 @@ impl Cluster {
             let own = (self.keys[at], Box::new(signer(n)) as Box<dyn Signer>);
             self.replicas[at] = Rbft::new(CHAIN, self.config, own, disk.clone()).unwrap();
         }
+
         let known = |(digest, batch): (&Digest, &Batch)| KnownBatch {
             digest: *digest,
             origin: batch.origin,
@@ -113,6 +116,7 @@ impl Cluster {
         }
     }
 
+    /// Carries out an output of replica `at`, and queues the inputs that result from it.
     fn perform(&mut self, at: usize, output: Output, queue: &mut VecDeque<(usize, Input)>) {
         let from = self.keys[at];
         let (to, message) = match output {
@@ -150,6 +154,7 @@ impl Cluster {
             }
             _ => return,
         };
+
         let receivers: Vec<usize> = match to {
             To::One(key) => (0..4).filter(|n| self.keys[*n] == key).collect(),
             To::All => (0..4).filter(|n| *n != at).collect(),
@@ -161,6 +166,7 @@ impl Cluster {
             max_batches: self.config.max_batches,
             window: self.config.window(),
         };
+
         let verified =
             verify(rules, from, message).expect("correct replicas say nothing that is refused");
         queue.extend(
@@ -182,8 +188,10 @@ fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
                 .into_iter()
                 .for_each(|sequence| replica.request_checkpoint(sequence));
         }
+
         let batch = Batch::sign(&CHAIN, cluster.keys[2], b"a request".to_vec(), &signer(2));
         cluster.run([(2, Input::Submit(batch))]);
+
         for _ in 0..2 {
             for _ in 0..20 {
                 cluster.now += 20;
@@ -195,6 +203,7 @@ fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
                     .iter()
                     .all(|r| r.executed().0 == height && r.stable().0 == height)
             );
+
             cluster.batches.clear();
             cluster.start();
         }
@@ -227,6 +236,7 @@ fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
             .iter()
             .all(|r| (r.executed(), r.stable()) == (Sequence(1), Sequence(1)))
     );
+
     let primary = [
         "store batch",
         "stored",
@@ -249,6 +259,7 @@ fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
         cluster.told[2][..3],
         ["store batch", "send batch", "stored"]
     );
+
     // The batch is dropped once its block is archived.
     cluster.told.iter_mut().for_each(Vec::clear);
     cluster.run((0..4).map(|n| (n, Input::Archived(Sequence(1)))));
@@ -267,9 +278,11 @@ fn an_idle_chain_goes_on_when_an_act_is_due() {
         .replicas
         .iter_mut()
         .for_each(|replica| replica.set_wake_at(Some(due)));
+
     cluster.now = due.0 - 1;
     cluster.run((0..4).map(|n| (n, Input::Tick)));
     assert_eq!(blocks(&cluster), [0; 4]);
+
     cluster.now = due.0;
     cluster.run([(0, Input::Tick)]);
     assert_eq!(blocks(&cluster), [1; 4]);
@@ -287,6 +300,7 @@ fn an_idle_chain_goes_on_when_an_act_is_due() {
         cluster.now += cluster.config.resend_ms;
         cluster.run((1..4).map(|n| (n, Input::Tick)));
     }
+
     cluster.now += cluster.config.resend_ms;
     cluster.run((1..4).map(|n| (n, Input::Tick)));
     assert!(
@@ -306,6 +320,7 @@ fn a_full_window_becomes_stable_after_all_have_restarted() {
         let batch = Batch::sign(&CHAIN, cluster.keys[2], vec![n], &signer(2));
         cluster.run([(2, Input::Submit(batch))]);
     }
+
     let places = |cluster: &Cluster| -> Vec<(u64, u64)> {
         cluster
             .replicas
@@ -314,6 +329,7 @@ fn a_full_window_becomes_stable_after_all_have_restarted() {
             .collect()
     };
     assert_eq!(places(&cluster), [(4, 0); 4], "the window is full");
+
     cluster.hushed = false;
     cluster.start();
     cluster.now += cluster.config.resend_ms;
@@ -332,6 +348,7 @@ fn alone(interval: u64, durable: Durable, change: Option<SetChange>) -> Rbft {
         Box::new(signer(3)) as Box<dyn Signer>,
     );
     let mut replica = Rbft::new(CHAIN, config, own, durable).unwrap();
+
     replica.step(
         Time(1000),
         Input::Start {
@@ -343,6 +360,7 @@ fn alone(interval: u64, durable: Durable, change: Option<SetChange>) -> Rbft {
     replica
 }
 
+/// Returns a checkpoint certificate for `sequence`, signed by validators 0 to 2.
 fn checkpoint(sequence: u64) -> Certificate {
     let epoch = set(4).epoch();
     let view = View(0);
@@ -367,6 +385,7 @@ fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     replica.recovery.end();
     replica.certified(checkpoint(4));
+
     let mut proposed = |sequence: u64| {
         let proposal = Proposal::null(set(4).epoch(), Sequence(sequence));
         let digest = proposal.digest(&CHAIN);
@@ -385,6 +404,7 @@ fn nothing_is_voted_for_below_a_checkpoint_that_is_proven() {
             .map(name)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(proposed(3), [""; 0]);
     assert_eq!(proposed(4), [""; 0]);
     assert_eq!(proposed(5), ["persist accepted", "prepare"]);
@@ -396,6 +416,7 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
+
     let located = |replica: &mut Rbft, now: u64, at: u64| -> Vec<u64> {
         let asked =
             replica
@@ -410,6 +431,7 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
                 });
         let nonce = asked.unwrap_or_else(|| panic!("it asks nobody at {now}"));
         (0..2).for_each(|n| replica.located(keys[n], nonce, Some(checkpoint(at))));
+
         let wanted = |output| {
             if let Output::SyncState(c) = output {
                 Some(c.vote.sequence.0)
@@ -422,6 +444,7 @@ fn replica_polls_for_later_checkpoints_during_state_transfer() {
             .filter_map(wanted)
             .collect()
     };
+
     assert_eq!(located(&mut replica, 60_000, 4), [4]);
     assert_eq!(replica.doing(), "updating");
     assert_eq!(located(&mut replica, 120_000, 8), [8]);
@@ -435,6 +458,7 @@ fn checkpoint_beyond_the_window_starts_state_transfer() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     replica.recovery.end();
     replica.member.outputs().clear();
+
     let certified = |replica: &mut Rbft, sequence: u64| {
         replica.certified(checkpoint(sequence));
         std::mem::take(replica.member.outputs())
@@ -442,6 +466,7 @@ fn checkpoint_beyond_the_window_starts_state_transfer() {
             .map(name)
             .collect::<Vec<_>>()
     };
+
     assert_eq!(
         certified(&mut replica, 8),
         [""; 0],
@@ -449,6 +474,7 @@ fn checkpoint_beyond_the_window_starts_state_transfer() {
     );
     assert_eq!(certified(&mut replica, 10), ["sync"]);
     assert_eq!(certified(&mut replica, 20), [""; 0], "one after the other");
+
     let synced = Input::StateSynced {
         certificate: checkpoint(10),
         change: None,
@@ -479,6 +505,7 @@ fn nobody_says_what_is_archived_for_another_one() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     let vote = |seat: u16| checkpoint(2).vote.sign(&CHAIN, Seat(seat), &signer(seat));
+
     for seat in 0..3 {
         replica.take_checkpoint(&keys[2], vote(seat), Sequence(u64::MAX));
     }
@@ -487,6 +514,7 @@ fn nobody_says_what_is_archived_for_another_one() {
         Sequence(0),
         "one of them has said so, and it may lie"
     );
+
     replica.take_checkpoint(&keys[1], vote(1), Sequence(9));
     assert_eq!(replica.agreed_archived(), Sequence(9));
 }
@@ -498,6 +526,7 @@ fn interrupted_epoch_change_completes_at_startup() {
     durable.apply(&Record::Stable(checkpoint(4)));
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     let change = SetChange::new(Sequence(0), keys, Vec::new()).unwrap();
+
     let replica = alone(1, durable, Some(change));
     assert_eq!(
         (replica.epoch(), replica.member.durable().base),
@@ -510,6 +539,7 @@ fn interrupted_epoch_change_completes_at_startup() {
 fn gap_before_a_committed_block_triggers_view_change() {
     let mut replica = alone(10, Durable::new(set(4)), None);
     replica.recovery.end();
+
     let committed = |sequence: u64| {
         let proposal = Proposal::null(set(4).epoch(), Sequence(sequence));
         Committed {
@@ -524,10 +554,12 @@ fn gap_before_a_committed_block_triggers_view_change() {
             .map(|o| name(&o))
             .collect()
     };
+
     assert!(
         !ticks(&mut replica, 2_000).contains(&"view_change"),
         "there is nothing to wait for"
     );
+
     replica.vote_handler().commit_block(committed(3));
     assert!(ticks(&mut replica, 20_000).contains(&"view_change"));
     assert_eq!(replica.execution.handed_out(), Sequence(0));
@@ -539,6 +571,7 @@ fn two_checkpoint_votes_for_different_states_are_shown() {
     replica.member.outputs().clear();
     let key = *set(4).key(Seat(1)).unwrap();
     let vote = checkpoint(2).vote;
+
     for digest in [Digest([7; 32]), Digest([7; 32]), Digest([8; 32])] {
         assert!(
             replica.member.outputs().is_empty(),
@@ -550,6 +583,7 @@ fn two_checkpoint_votes_for_different_states_are_shown() {
             Sequence(0),
         );
     }
+
     let shown = replica
         .member
         .outputs()
@@ -565,11 +599,13 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
     let mut replica = alone(10, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
+
     let batch = Batch::sign(&CHAIN, keys[1], b"it".to_vec(), &signer(1));
     let digest = batch.digest();
     replica.batch_handler().take(keys[1], batch.digest(), batch);
     replica.batch_handler().store(digest, false);
     replica.batches.report(Seat(1), &[digest], 9);
+
     let mut now = 1000;
     let mut tick = |replica: &mut Rbft| {
         now += 2_000;
@@ -578,6 +614,7 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
         if replica.batch_handler().forward_overdue(Time(now + 2_000)) == Overdue::PassedOver {
             replica.change_view(replica.view().next(), ViewCause::Standstill);
         }
+
         let to = |output: &Output| {
             if let Output::SendBatch { to, .. } = output {
                 Some(*to)
@@ -595,6 +632,7 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
             replica.view().0,
         )
     };
+
     // Forwarded at the first timeout, and again at the second because no quorum has it.
     let lack = [0, 2].map(|n| To::One(keys[n])).to_vec();
     assert_eq!(tick(&mut replica), (lack.clone(), 0));
@@ -603,6 +641,7 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
         (lack, 0),
         "two have it, and one of them may lie"
     );
+
     replica.batches.report(Seat(2), &[digest], 9);
     assert_eq!(tick(&mut replica), (vec![], 1), "three do");
 }
@@ -613,6 +652,7 @@ fn overdue_batch_is_forwarded_to_peers_that_lack_it() {
 fn starting_replica_does_not_vote_until_a_quorum_responds() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     replica.certified(checkpoint(4));
+
     for now in (2_000..60_000).step_by(500) {
         let out = replica.step(Time(now), Input::Tick);
         assert!(
@@ -642,6 +682,7 @@ fn replica_that_missed_a_new_view_receives_it() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let keys: Vec<PublicKey> = (0..4).map(|n| *set(4).key(Seat(n)).unwrap()).collect();
     replica.recovery.end();
+
     let out = replica.step(Time(60_000), Input::Tick);
     let asked = out.into_iter().find_map(|output| match output {
         Output::Send {
@@ -652,6 +693,7 @@ fn replica_that_missed_a_new_view_receives_it() {
     });
     let (nonce, view) = asked.expect("it asks");
     assert_eq!(view, View(1), "what it is in it knows");
+
     let epoch = set(4).epoch();
     let view = View(2);
     let signature = [0; 64];
@@ -671,13 +713,15 @@ fn replica_that_missed_a_new_view_receives_it() {
             .for_each(|newest| replica.take_new_view(newest));
         (replica.view(), replica.present.is_active())
     };
+
     assert_eq!(
         answered(Nonce(nonce.0 ^ 1)),
         (View(0), true),
         "that was no answer to it"
     );
     assert_eq!(answered(nonce), (View(2), true));
-    // It passes the `NewView` on to peers that lack it.
+
+    // The replica passes the `NewView` on to peers that lack it.
     replica.member.outputs().clear();
     for (view, told) in [(2, true), (3, false)] {
         replica
@@ -706,12 +750,14 @@ fn already_executed_batch_is_dropped_on_arrival() {
     let key = *set(4).key(Seat(1)).unwrap();
     let batch = |n: u8| Batch::sign(&CHAIN, key, vec![n], &signer(1));
     let digests = [batch(0).digest(), batch(1).digest()];
+
     for (n, done) in [(0, true), (1, false)] {
         replica
             .batch_handler()
             .take(key, batch(n).digest(), batch(n));
         replica.batch_handler().store(digests[usize::from(n)], done);
     }
+
     assert_eq!(
         replica.batches.waiting().copied().collect::<Vec<_>>(),
         [digests[1]]
@@ -724,6 +770,7 @@ fn already_executed_batch_is_dropped_on_arrival() {
         "nothing makes room for more of them"
     );
     assert!(!replica.batches.knows(&digests[0]));
+
     // A batch that was removed while it was being written is dropped too.
     replica.member.outputs().clear();
     replica.batch_handler().store(Digest([9; 32]), false);
@@ -743,6 +790,7 @@ fn already_executed_batch_is_dropped_on_arrival() {
 fn batches_of_strangers_leave_nothing_behind() {
     let mut replica = alone(2, Durable::new(set(4)), None);
     let before = replica.size();
+
     for n in 0..50u8 {
         let stranger = [n; 32];
         let batch = Batch {
@@ -754,6 +802,7 @@ fn batches_of_strangers_leave_nothing_behind() {
             .batch_handler()
             .take(stranger, batch.digest(), batch);
     }
+
     assert_eq!(replica.size(), before);
 }
 
@@ -766,8 +815,10 @@ fn a_checkpoint_of_an_epoch_that_is_over_leads_nowhere() {
     let key = keys[0];
     let change = SetChange::new(Sequence(0), keys, Vec::new()).unwrap();
     let mut replica = alone(1, durable, Some(change));
+
     replica.certified(checkpoint(400));
     assert_eq!(replica.checkpoints.ahead(), None);
+
     let view = View(1);
     let prepared = Vec::new();
     let signature = [0; 64];
@@ -783,8 +834,10 @@ fn a_checkpoint_of_an_epoch_that_is_over_leads_nowhere() {
             signature,
         }
     };
+
     replica.take_view_change(&key, change(400));
     assert_eq!(replica.present.changes().len(), 0);
+
     replica.take_view_change(&key, change(4));
     assert_eq!(replica.present.changes().len(), 1, "where the epoch began");
 }

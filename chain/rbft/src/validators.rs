@@ -64,10 +64,12 @@ impl ValidatorSet {
             return Err(ValidatorSetError::TooMany(keys.len()));
         }
         let quorum = Quorum::new(keys.len() as u32)?;
+
         let mut seen = BTreeSet::new();
         if let Some(seat) = keys.iter().position(|key| !seen.insert(key)) {
             return Err(ValidatorSetError::Twice(Seat(seat as u16)));
         }
+
         Ok(Self {
             epoch,
             quorum,
@@ -178,6 +180,7 @@ pub(crate) mod tests {
         );
         assert_eq!(four.primary(View(u64::MAX)), Seat(3));
         assert_eq!(four.seat_of(four.key(Seat(2)).unwrap()), Some(Seat(2)));
+
         let other = ValidatorSet::new(Epoch(4), keys(4)).unwrap();
         let mut turned = keys(4);
         turned.swap(0, 1);
@@ -200,12 +203,14 @@ pub(crate) mod tests {
             ValidatorSet::new(Epoch(0), keys(3)),
             Err(ValidatorSetError::Quorum(QuorumError(3)))
         );
+
         let mut twice = keys(4);
         twice[3] = twice[0];
         assert_eq!(
             ValidatorSet::new(Epoch(0), twice),
             Err(ValidatorSetError::Twice(Seat(3)))
         );
+
         let many = vec![[0u8; 32]; MAX_VALIDATORS + 1];
         assert_eq!(
             ValidatorSet::new(Epoch(0), many),

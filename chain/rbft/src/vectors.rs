@@ -72,6 +72,7 @@ fn proposals_batches_and_sets_have_the_names_that_the_formats_say() {
         proposal.digest(&CHAIN).to_string(),
         pinned("proposal: epoch 3")
     );
+
     let batch = Batch {
         origin: [4; 32],
         payload: b"payload".to_vec(),
@@ -82,6 +83,7 @@ fn proposals_batches_and_sets_have_the_names_that_the_formats_say() {
         hash(&Batch::signing_bytes(&CHAIN, &batch.digest())),
         pinned("signed bytes of that batch")
     );
+
     let set = ValidatorSet::new(Epoch(3), (1..=4).map(|n| [n; 32]).collect()).unwrap();
     assert_eq!(set.digest().to_string(), pinned("validator set: epoch"));
 }
@@ -93,6 +95,7 @@ fn views_are_changed_as_the_formats_say() {
         hash(&nothing.signing_bytes(&CHAIN)),
         pinned("signed bytes of a view change that has nothing")
     );
+
     let epoch = Epoch(3);
     let sequence = Sequence(71);
     let prepared = Prepared {
@@ -107,6 +110,7 @@ fn views_are_changed_as_the_formats_say() {
         hash(&full.signing_bytes(&CHAIN)),
         pinned("signed bytes of a view change with")
     );
+
     let changes = vec![
         view_change(0, None, Vec::new()),
         view_change(1, None, Vec::new()),
@@ -148,6 +152,7 @@ fn records_and_evidence_have_the_bytes_that_the_formats_say() {
     };
     let changes = vec![view_change(2, Some(of(checkpoint)), vec![prepared.clone()])];
     let set = ValidatorSet::new(epoch, (1..=4).map(|n| [n; 32]).collect()).unwrap();
+
     let records = [
         Record::View { epoch, view },
         Record::Entered(NewView {
@@ -182,6 +187,7 @@ fn records_and_evidence_have_the_bytes_that_the_formats_say() {
         hash(&records.map(|record| record.encode()).concat()),
         pinned("a record of each kind")
     );
+
     let evidence = Evidence {
         seat: Seat(2),
         first: cast(prepare),

@@ -132,6 +132,7 @@ pub fn verify(rules: Rules<'_>, from: PublicKey, message: Message) -> Result<Ver
         | Message::Recovery { stable: None, .. }
         | Message::FetchPqc { .. } => {}
     }
+
     Ok(Verified {
         from,
         message,
@@ -148,6 +149,7 @@ impl Rules<'_> {
         if batch.payload.len() > MAX_BATCH_BYTES {
             return Err(Rejected::Malformed("a batch exceeds the size limit"));
         }
+
         let digest = batch.digest();
         let bytes = Batch::signing_bytes(self.chain, &digest);
         if self.checker.check(&batch.origin, &bytes, &batch.signature) {
@@ -206,6 +208,7 @@ impl Rules<'_> {
         {
             return Err(Rejected::Signature("view change"));
         }
+
         if let Some(stable) = &change.stable {
             self.certificate(stable, VoteKind::Checkpoint)?;
         }
@@ -215,6 +218,7 @@ impl Rules<'_> {
                 "a view change has a checkpoint from a later epoch",
             ));
         }
+
         // Without a checkpoint the epoch's base is unknown here. The state machine checks the window against
         // its own base.
         let from = stable.map(|vote| vote.sequence);
@@ -232,12 +236,14 @@ impl Rules<'_> {
                     "a view change has prepared proposals out of order",
                 ));
             }
+
             let low: Sequence = *first.get_or_insert(from.unwrap_or(vote.sequence));
             if vote.sequence > low.plus(self.window) {
                 return Err(Rejected::Malformed(
                     "a view change has a prepared proposal beyond the window",
                 ));
             }
+
             last = Some(vote.sequence);
             self.prepared(prepared)?;
         }
@@ -255,6 +261,7 @@ impl Rules<'_> {
         ) {
             return Err(Rejected::Signature("new view"));
         }
+
         if new_view.changes.len() != set.quorum()
             || !new_view.changes.is_sorted_by(|a, b| a.seat < b.seat)
         {
@@ -262,6 +269,7 @@ impl Rules<'_> {
                 "a new view needs exactly a quorum of view changes, from distinct validators in order",
             ));
         }
+
         for change in &new_view.changes {
             if (change.epoch, change.view) != (new_view.epoch, new_view.view) {
                 return Err(Rejected::Malformed(
@@ -279,6 +287,7 @@ impl Rules<'_> {
                 "a recovery entry has more than two votes",
             ));
         }
+
         if let Some(committed) = &entry.committed {
             self.about(&committed.vote, &entry.proposal)?;
             self.certificate(committed, VoteKind::Commit)?;
@@ -286,6 +295,7 @@ impl Rules<'_> {
         if let Some(proposed) = &entry.proposed {
             self.proposed(&entry.proposal, proposed)?;
         }
+
         for vote in &entry.votes {
             self.about(&vote.vote, &entry.proposal)?;
             let kind = if vote.vote.kind == VoteKind::Commit {

@@ -178,6 +178,7 @@ pub(crate) mod tests {
                 judge(&signed, ChainId(Digest([1; 32]))),
                 Err(BadVote::Signature(Seat(2)))
             );
+
             let changes: [fn(&mut SignedVote); 5] = [
                 |s| s.vote.sequence.0 += 1,
                 |s| s.vote.digest.0[31] ^= 1,
@@ -199,6 +200,7 @@ pub(crate) mod tests {
                     "{forged:?}"
                 );
             }
+
             let mut viewed = signed;
             viewed.vote.view.0 += 1;
             let wanted = if kind == VoteKind::Checkpoint {
@@ -218,6 +220,7 @@ pub(crate) mod tests {
             signed.verify(&CHAIN, &set, &Zip215),
             Err(BadVote::Seat(Seat(4)))
         );
+
         let late = Vote {
             epoch: Epoch(4),
             ..vote(VoteKind::Commit)

@@ -25,8 +25,8 @@ pub struct Adversary {
     mutates: u64,
     replays: u64,
     composes: u64,
-    /// Whether it hides prepared certificates: it withholds prepare votes that others need for one, and
-    /// reveals it in a later view.
+    /// Whether the adversary hides prepared certificates: it withholds the prepare votes that its
+    /// peers need to form a certificate, and reveals the certificate in a later view.
     hides: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct Adversary {
 pub struct Said {
     /// The messages to send.
     pub messages: Vec<Message>,
-    /// The misbehaviours applied. Empty if it sends the correct message.
+    /// The misbehaviours applied. Empty if the adversary sends only the correct message.
     pub acts: Vec<Count>,
 }
 
@@ -65,6 +65,7 @@ impl Adversary {
         let composer = Composer::default();
         let heard = Vec::new();
         let hides = rng.one_in(3);
+
         Self {
             chain,
             signer,
@@ -114,12 +115,14 @@ impl Adversary {
                 old => old,
             });
         }
+
         if rng.one_in(self.composes)
             && let Some(composed) = self.composer.compose(&self.chain, &*self.signer, at, rng)
         {
             said.acts.push(Count::Composed);
             said.messages.push(composed);
         }
+
         let hides = self.hides && rng.one_in(2);
         if hides && matches!(message, Message::Prepare(_)) {
             said.acts.push(Count::Omitted);
@@ -136,6 +139,7 @@ impl Adversary {
             ));
             return said;
         }
+
         if rng.one_in(self.omits) {
             let batch = matches!(message, Message::Batch(_));
             said.acts.push(if batch {
@@ -145,6 +149,7 @@ impl Adversary {
             });
             return said;
         }
+
         let (message, act) = if to.is_multiple_of(2) && rng.one_in(self.equivocates) {
             self.otherwise(message)
         } else if rng.one_in(self.mutates) {
@@ -205,6 +210,8 @@ impl Adversary {
         }
     }
 
+    /// Corrupts randomly chosen fields of the message. Also returns the kind of misbehaviour, or
+    /// `None` for a message type that is left unchanged.
     fn mutated(&self, message: Message, rng: &mut Rng) -> (Message, Option<Count>) {
         let any = rng.any();
         let (message, act) = match message {
@@ -222,6 +229,7 @@ impl Adversary {
                     2 => proposal.batches.push(Digest([any as u8; 32])),
                     _ => proposal.time_ms = u64::MAX,
                 }
+
                 vote.vote.sequence = proposal.sequence;
                 (self.proposes(proposal, vote), Count::Changed)
             }
@@ -259,6 +267,7 @@ impl Adversary {
                     2 => new_view.view.0 += 1,
                     _ => new_view.changes.iter_mut().for_each(spoil),
                 }
+
                 new_view.signature = self.signer.sign(&new_view.signing_bytes(&self.chain));
                 let act = if nested {
                     Count::NestedCertificate
@@ -331,11 +340,13 @@ impl Adversary {
                 }
             }
         }
+
         let act = match any % 6 {
             0 => Count::HugeView,
             1..=3 => Count::Changed,
             _ => Count::NestedCertificate,
         };
+
         change.signature = self.signer.sign(&change.signing_bytes(&self.chain));
         (change, act)
     }

@@ -53,6 +53,8 @@ impl Any<'_> {
         }
     }
 
+    /// Usually returns `value`, sometimes an adjacent number, and rarely a random number or
+    /// `u64::MAX`.
     fn near(&mut self, value: u64) -> u64 {
         match self.rng.roll(400) {
             0 => u64::MAX,
@@ -81,12 +83,14 @@ impl Any<'_> {
         if !self.rng.one_in(5) {
             return Proposal::null(epoch, sequence);
         }
+
         let batches = (0..self.rng.roll(3)).map(|_| self.digest()).collect();
         let time_ms = if self.rng.one_in(5) {
             u64::MAX
         } else {
             self.rng.roll(4)
         };
+
         Proposal {
             epoch,
             sequence,
@@ -110,6 +114,7 @@ impl Any<'_> {
         } else {
             View(self.near(self.view))
         };
+
         Vote {
             epoch: proposal.epoch,
             kind,
@@ -137,6 +142,7 @@ impl Any<'_> {
         } else {
             self.size
         };
+
         Certificate {
             vote,
             signers,
@@ -159,6 +165,7 @@ impl Any<'_> {
             let proposal = self.proposal(sequence);
             self.certificate(VoteKind::Checkpoint, &proposal)
         });
+
         let mut sequence = stable
             .as_ref()
             .map_or(Sequence(self.around), |c| c.vote.sequence);
@@ -169,6 +176,7 @@ impl Any<'_> {
                 self.prepared(sequence)
             })
             .collect();
+
         ViewChange {
             epoch: Epoch(self.near(self.epoch)),
             view,
@@ -188,6 +196,7 @@ impl Any<'_> {
                 ViewChange { epoch, ..change }
             })
             .collect();
+
         NewView {
             epoch,
             view,
@@ -210,6 +219,7 @@ impl Any<'_> {
         let votes = (0..self.rng.roll(4))
             .map(|_| self.signed(VoteKind::Commit, &proposal))
             .collect();
+
         PqcEntry {
             proposal,
             committed,
@@ -228,6 +238,7 @@ impl Any<'_> {
             self.asked
         };
         let epoch = Epoch(self.near(self.epoch));
+
         // Favour votes and responses, as in real traffic. Keep view changes rare, or no view would last.
         let which = match self.rng.roll(80) {
             kind @ 0..16 => kind,
@@ -242,6 +253,7 @@ impl Any<'_> {
         } else {
             which
         };
+
         match which {
             0 => Message::Batch(Batch {
                 origin,

@@ -131,12 +131,14 @@ impl Composer {
             .entry((epoch, view, sequence, digest))
             .or_default()
             .insert(vote.seat, vote);
+
         if self.prepares.len() > 4 * REMEMBERED {
             self.prepares.pop_first();
         }
     }
 
-    /// Returns the prepared certificates that it can form from the received votes plus its own.
+    /// Returns the prepared certificates that the adversary can form from the received votes plus
+    /// its own.
     fn proves(&self, by: &Author<'_>) -> impl Iterator<Item = Prepared> {
         let size = by.at.set.size();
         let quorum = by.at.set.quorum();
@@ -150,6 +152,7 @@ impl Composer {
                 .filter(move |((e, _, sequence, d), _)| {
                     *e == epoch && *sequence == proposal.sequence && *d == digest
                 });
+
             of_this.filter_map(move |((_, view, ..), votes)| {
                 let mut votes = votes.clone();
                 votes
@@ -175,6 +178,7 @@ impl Composer {
             .prepared
             .iter()
             .for_each(|prepared| remember(&mut self.prepared, prepared.clone()));
+
         self.changes
             .insert((change.epoch, change.view, change.seat), change.clone());
         if self.changes.len() > 4 * REMEMBERED {
@@ -197,6 +201,7 @@ impl Composer {
             at,
             seat,
         };
+
         match rng.roll(9) {
             0 => self.proposal(&by, rng),
             1 => self.vote(&by, rng),
@@ -209,8 +214,8 @@ impl Composer {
             4 => self.new_view(&by, rng),
             5 => self.pqc(&by, rng),
             6 => self.answer(rng),
-            // Send a batch to this peer only, so that peers hold more of its batches in total than one quota
-            // allows.
+            // Send a batch to this peer only, so that the peers together hold more of the
+            // adversary's batches than one quota allows.
             7 if self.strange < MAX_FORGED_BATCHES / at.set.size() => {
                 self.strange += 1;
                 let payload = encode(&[Request::Plain(FIRST_FORGED_REQUEST | rng.any() >> 20)]);
@@ -254,6 +259,7 @@ impl Composer {
             .copied()
             .filter(|_| !rng.one_in(3))
             .collect();
+
         let proposal = Proposal {
             epoch: by.at.set.epoch(),
             sequence,
@@ -287,6 +293,7 @@ impl Composer {
             sequence,
             digest,
         };
+
         let vote = vote.sign(by.chain, by.seat, by.signer);
         Message::Checkpoint {
             vote,
@@ -308,6 +315,7 @@ impl Composer {
         let stable = stable.filter(|c| c.vote.epoch <= epoch);
         let mut claims: BTreeMap<Sequence, Prepared> = BTreeMap::new();
         let low = stable.as_ref().map_or(Sequence(0), |c| c.vote.sequence);
+
         for prepared in self.prepared.iter().cloned().chain(self.proves(by)) {
             let vote = prepared.certificate.vote;
             let fits = vote.epoch == epoch
@@ -321,6 +329,7 @@ impl Composer {
                 claims.insert(vote.sequence, prepared);
             }
         }
+
         let prepared = claims.into_values().collect();
         let mut change = ViewChange {
             epoch,
@@ -334,8 +343,8 @@ impl Composer {
         change
     }
 
-    /// Builds a `NewView` for a view that it leads, from a random quorum of the received `ViewChange`
-    /// messages and a made-up one of its own.
+    /// Builds a `NewView` for a view that the adversary leads. The quorum is drawn at random from
+    /// the received `ViewChange` messages and one that the adversary makes up.
     fn new_view(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let epoch = by.at.set.epoch();
         let near = by.at.view.0..=by.at.view.0 + by.at.set.size() as u64;
@@ -343,6 +352,7 @@ impl Composer {
             |c: &&ViewChange| c.epoch == epoch && c.seat != by.seat && near.contains(&c.view.0);
         let heard = self.changes.values().filter(ours);
         let view = by.own_view(heard.map(|c| c.view).max().unwrap_or(by.at.view))?;
+
         let mut changes: Vec<ViewChange> = self
             .changes
             .values()
@@ -355,6 +365,7 @@ impl Composer {
             changes.remove(rng.roll(changes.len() as u64) as usize);
         }
         changes.sort_by_key(|c| c.seat);
+
         let mut new_view = NewView {
             epoch,
             view,
@@ -365,8 +376,8 @@ impl Composer {
         Some(Message::NewView(new_view))
     }
 
-    /// Builds a `Pqc` response: either a proposal with its own votes, or a block paired with a randomly
-    /// chosen commit certificate.
+    /// Builds a `Pqc` response: either a proposal with the adversary's votes, or a block paired
+    /// with a randomly chosen commit certificate.
     fn pqc(&self, by: &Author<'_>, rng: &mut Rng) -> Option<Message> {
         let proposal = any(&self.proposals, rng)?.clone();
         let kinds = [VoteKind::Prepare, VoteKind::Commit];
@@ -381,6 +392,7 @@ impl Composer {
             proposed,
             votes,
         }];
+
         if let Some((_, proof)) = any(&self.committed, rng)
             && let Some((other, _)) = any(&self.committed, rng)
         {
@@ -396,6 +408,7 @@ impl Composer {
                 entries = vec![bogus];
             }
         }
+
         Some(Message::Pqc(entries))
     }
 
@@ -411,6 +424,7 @@ impl Composer {
                 new_view,
             });
         }
+
         let stable = any(&self.stables, rng).cloned();
         Some(Message::Recovery {
             nonce,

@@ -126,6 +126,7 @@ impl Faults {
             number: *count,
         };
         *count += 1;
+
         let happens = self.only.as_ref().is_none_or(|only| only.contains(&fault));
         if happens && let Some(struck) = &mut self.struck {
             struck.push(fault);

@@ -18,6 +18,7 @@ impl World {
         let count = 1 + rng.roll(4);
         let numbers: Vec<u64> = (0..count).map(|i| self.requests + i).collect();
         self.requests += count;
+
         if self.nodes[index].replica.is_some() && self.faults.strikes(FaultKind::Request, 0) {
             let mut requests: Vec<Request> = numbers.iter().map(|n| Request::Plain(*n)).collect();
             if self.mix.changes && rng.one_in(12) {
@@ -27,6 +28,7 @@ impl World {
             }
             self.submit(index, &requests);
         }
+
         if self.now < chaos_ms(self.report.size) + 2_000 {
             // Slow down with more validators, since each block takes more messages.
             let pause = 20 + self.streams.of(Stream::Client).roll(self.mix.pause_ms);
@@ -35,6 +37,8 @@ impl World {
         }
     }
 
+    /// Injects a random fault: crashes nodes, starts or ends a partition, or changes the audiences
+    /// of the twins.
     pub(super) fn fault(&mut self) {
         let mut rng = self.streams.once(Stream::Fault);
         if self.healed || !self.faults.strikes(FaultKind::Break, 0) {
@@ -44,6 +48,7 @@ impl World {
             self.change_audience(&mut rng);
             return;
         }
+
         let choice = rng.roll(self.mix.crashes + self.mix.partitions);
         if choice < self.mix.crashes {
             let index = rng.roll(self.nodes.len() as u64) as usize;
@@ -73,10 +78,12 @@ impl World {
         }
     }
 
+    /// Crashes a running, correct node, possibly wipes its disk, and schedules its restart.
     pub(super) fn crash(&mut self, index: usize, rng: &mut Rng) {
         if self.healed || self.nodes[index].replica.is_none() || self.nodes[index].byzantine {
             return;
         }
+
         self.report[Count::Crashes] += 1;
         // A prefix of the unsynced records may survive the crash.
         let torn = rng.roll(self.nodes[index].unsynced.len() as u64 + 1) as usize;
@@ -87,6 +94,7 @@ impl World {
             }
         }
         self.trace(|| format!("{index} crashes"));
+
         // Nodes that lost their disks and adversaries together must not exceed F. More would need an
         // operator.
         let set = &self.genesis.0;
@@ -100,6 +108,7 @@ impl World {
             self.silent.insert(index);
             self.report[Count::Forgotten] += 1;
         }
+
         let ms = rng.roll(4_000);
         self.later(ms, Event::Restart { node: index });
     }
@@ -113,6 +122,7 @@ impl World {
             .map(|r| r.stable().0)
             .max()
             .unwrap_or(0);
+
         let holds_up =
             !self.healed && self.streams.of(Stream::Archive).roll(100) < self.mix.archive;
         let holds_up = holds_up && self.faults.strikes(FaultKind::Hold, 0);
@@ -120,12 +130,14 @@ impl World {
         if !holds_up {
             self.archive_up_to = self.archive_up_to.max(stable);
         }
+
         for index in 0..self.nodes.len() {
             let up_to = self.archive_up_to.min(self.nodes[index].ledger.sequence.0);
             if self.nodes[index].replica.is_some() {
                 self.step(index, Input::Archived(Sequence(up_to)));
             }
         }
+
         self.later(300, Event::Archive);
     }
 
@@ -139,6 +151,7 @@ impl World {
                 self.begin(index);
             }
         }
+
         for node in self.nodes.iter_mut().filter(|n| !n.byzantine) {
             let held: Vec<_> = node.batches.values().cloned().collect();
             held.iter().for_each(|batch| node.takes(batch));

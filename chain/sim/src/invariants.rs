@@ -65,6 +65,7 @@ impl Watch {
             }
             _ => {}
         }
+
         if let Message::PrePrepare { proposal, .. } = message
             && let Some(missing) = proposal
                 .batches
@@ -88,6 +89,7 @@ impl Watch {
         };
         let accepted = |vote: &SignedVote| disk.accepted.get(&vote.vote.sequence).map(|(_, v)| v);
         let prepared = |vote: &SignedVote| disk.prepared.get(&vote.vote.sequence).map(|(_, v)| v);
+
         let on_disk = match message {
             Message::PrePrepare { vote, .. } | Message::Prepare(vote) => {
                 let known = disk.accepted.get(&vote.vote.sequence);
@@ -122,6 +124,7 @@ impl Watch {
             }
             _ => true,
         };
+
         if !on_disk {
             self.fail(format!(
                 "node {} sent a message before persisting it: {}",
@@ -172,6 +175,7 @@ impl Watch {
                 node.index, proposal.sequence
             ));
         }
+
         for digest in &proposal.batches {
             match batches.get(digest) {
                 None => self.fail(format!(
@@ -184,6 +188,7 @@ impl Watch {
                 Some(_) => {}
             }
         }
+
         let vote = certificate.vote;
         let about = (vote.kind, vote.sequence, vote.digest, vote.epoch);
         if about != (VoteKind::Commit, proposal.sequence, digest, proposal.epoch) {
@@ -192,6 +197,7 @@ impl Watch {
                 node.index
             ));
         }
+
         match node.sets.get(vote.epoch) {
             None => self.fail(format!(
                 "node {} executed a block certified by an unknown validator set",
@@ -241,12 +247,14 @@ impl Watch {
             ));
         }
         node.highest = place;
+
         if replica.executed().0 > replica.stable().0 + window {
             self.fail(format!(
                 "node {} executed beyond the high water mark",
                 node.index
             ));
         }
+
         // The window, a checkpoint for each block in it, and one checkpoint per validator beyond it.
         let log = 2 * window as usize + 4 + replica.set().size();
         if replica.log_size() > log {

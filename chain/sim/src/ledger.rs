@@ -47,6 +47,7 @@ pub fn decode(mut bytes: &[u8]) -> Vec<Request> {
         *bytes = rest;
         Some(*head)
     }
+
     let mut requests = Vec::new();
     while let Some(tag) = take::<1>(&mut bytes) {
         let request = match tag[0] {
@@ -130,12 +131,14 @@ impl Ledger {
             self.sequence.next(),
             "blocks must be executed in order"
         );
+
         if self.end().is_some_and(|end| sequence.0 > end)
             && let Some(change) = self.change.take()
         {
             self.keys = change.keys().to_vec();
         }
         self.sequence = sequence;
+
         let mut hasher = blake3::Hasher::new();
         hasher.update(&self.digest.0);
         hasher.update(&digest.0);
@@ -144,6 +147,7 @@ impl Ledger {
                 self.one(sequence, request);
             }
         }
+
         hasher.update(&(self.done.len() as u64).to_le_bytes());
         hasher.update(&[u8::from(self.change.is_some())]);
         self.digest = Digest(*hasher.finalize().as_bytes());

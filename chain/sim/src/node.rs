@@ -16,6 +16,7 @@ pub struct Node {
     pub index: usize,
     /// The node's public key. Twins share one.
     pub key: PublicKey,
+    /// The signature scheme and key number from which the node's signer is derived.
     pub(super) seal: (Keys, usize),
     /// Whether an adversary controls the node.
     pub byzantine: bool,
@@ -57,8 +58,9 @@ pub struct Node {
     pub tick_at: Option<Time>,
     /// Requests that the node has stored, and that must eventually be executed.
     pub taken: BTreeSet<u64>,
-    /// Initial clock offset in milliseconds. `rate` is the clock's speed in thousandths.
+    /// Initial clock offset in milliseconds.
     pub ahead_ms: u64,
+    /// Speed of the node's clock, in thousandths of the virtual clock's speed.
     pub rate: u64,
     /// Highest epoch and view reached in this incarnation, or persisted by an earlier one.
     pub highest: (u64, u64),
@@ -117,9 +119,11 @@ impl Node {
             .cloned()
             .unwrap_or_else(|| panic!("no snapshot at sequence {stable}"));
         let change = self.ledger.change.clone();
+
         let signer = self.signer();
         let mut replica = Rbft::new(chain, config, (self.key, signer), self.disk.clone())
             .expect("the configuration should be valid");
+
         let known = |(digest, batch): (&Digest, &Batch)| KnownBatch {
             digest: *digest,
             origin: batch.origin,
@@ -172,6 +176,7 @@ impl Node {
         self.unsynced.truncate(torn);
         let kept = std::mem::take(&mut self.unsynced);
         kept.iter().for_each(|record| self.disk.apply(record));
+
         // Compacting the log, then encoding and replaying it, must give the same state.
         let mut compacted = Durable::new(self.first.clone());
         for record in self.disk.records() {
@@ -182,6 +187,7 @@ impl Node {
             compacted, self.disk,
             "the compacted log replays to a different state"
         );
+
         self.executed_at = 0;
         self.outbox = Outbox::default();
         self.syncing = 0;

@@ -29,6 +29,7 @@ impl World {
                 .take(300)
                 .collect()
         });
+
         let prepared = matches!(record, Record::Prepared { .. });
         if prepared && !self.healed && self.now >= self.cut.1 {
             let mut rng = self.streams.once(Stream::Node(index));
@@ -37,6 +38,7 @@ impl World {
                 self.report[Count::Cuts] += 1;
             }
         }
+
         self.nodes[index].unsynced.push(record);
     }
 
@@ -47,9 +49,11 @@ impl World {
         if node.syncing > 0 || node.unsynced.is_empty() {
             return;
         }
+
         node.syncing = node.unsynced.len();
         let life = node.life;
         let doomed = std::mem::take(&mut node.doomed);
+
         let mut rng = self.streams.once(Stream::Node(index));
         let ms = if self.mix.sync_ms == 0 {
             0
@@ -57,6 +61,7 @@ impl World {
             rng.roll(self.mix.sync_ms + 1)
         };
         self.report[Count::SlowSyncs] += u64::from(ms > self.mix.delay_ms);
+
         if doomed {
             let amid = rng.roll(ms + 1);
             self.later(amid, Event::Crash { node: index, life });
@@ -64,10 +69,13 @@ impl World {
         self.later(ms, Event::Synced { node: index, life });
     }
 
+    /// Completes a sync: makes the covered records durable, and performs the outputs that waited
+    /// for them.
     pub(super) fn synced(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         let covered = std::mem::take(&mut node.syncing);
         node.outbox.synced(covered as u64);
+
         for record in node.unsynced.drain(..covered) {
             node.disk.apply(&record);
             if let Some(spec) = self.spec.as_mut().filter(|_| !node.byzantine) {
@@ -80,6 +88,7 @@ impl World {
                 self.report[Count::Views] += 1;
             }
         }
+
         self.sync(index);
         self.drain(index);
     }
@@ -180,6 +189,8 @@ impl World {
         }
     }
 
+    /// Executes a block on a node's ledger, checks the invariants, and reports the result to the
+    /// replica.
     pub(super) fn execute(&mut self, index: usize, block: &Committed) {
         self.trace(|| {
             format!(
@@ -187,6 +198,7 @@ impl World {
                 block.proposal.sequence, block.proposal.batches
             )
         });
+
         let node = &mut self.nodes[index];
         if block.proposal.sequence <= node.ledger.sequence {
             // A state transfer has already covered this block.
@@ -201,12 +213,14 @@ impl World {
             }
             return;
         }
+
         let correct = !node.byzantine;
         if let Some(batch) = self.find_forged_batch(index, block).filter(|_| correct) {
             self.watch.fail(format!(
                 "node {index} executed a batch that its origin never created: {batch:?}"
             ));
         }
+
         let node = &mut self.nodes[index];
         if correct {
             let bound = self.archive_up_to + self.config.archive_bound;
@@ -217,6 +231,7 @@ impl World {
                 spec.executes(index, block);
             }
         }
+
         let there = block
             .proposal
             .batches
@@ -225,11 +240,13 @@ impl World {
         if !there {
             return;
         }
+
         let digest = block.proposal.digest(&self.chain);
         node.ledger.execute(block, &node.batches, &digest);
         let sequence = node.ledger.sequence;
         let state = node.ledger.digest;
         let change = node.ledger.change.clone();
+
         // As in the real ledger, empty and small blocks have checkpoints of their own.
         let is_extra = self.has_extra_checkpoints && block.proposal.batches.len() <= 1;
         if is_extra {
@@ -240,6 +257,7 @@ impl World {
                 .iter_mut()
                 .for_each(|spec| spec.allow_checkpoint(sequence));
         }
+
         if is_extra || sequence.0.is_multiple_of(self.config.checkpoint_interval) {
             node.snapshots.insert(sequence, node.ledger.clone());
             // Prune the snapshots below the stable checkpoint.
@@ -249,9 +267,11 @@ impl World {
                 self.states.insert((sequence, state), node.ledger.clone());
             }
         }
+
         if !node.byzantine {
             self.watch.has_state(index, sequence, state);
         }
+
         let done = node.done();
         let input = Input::Executed {
             sequence,
@@ -262,6 +282,7 @@ impl World {
         if self.mix.execute_ms == 0 {
             return self.step(index, input);
         }
+
         let ms = self
             .streams
             .of(Stream::Node(index))
@@ -324,6 +345,7 @@ impl World {
         let has = |n: &Node| n.byzantine || n.snapshots.contains_key(&wanted.0);
         let within_reach =
             |n: &&Node| n.index != index && n.replica.is_some() && !apart(n.index) && has(n);
+
         let mut sources: Vec<Option<usize>> = self
             .nodes
             .iter()
@@ -336,9 +358,11 @@ impl World {
             self.report[Count::NoSource] += 1;
             return None;
         }
+
         let Some(peer) = self.streams.of(Stream::Node(index)).pick(&sources) else {
             return self.states.get(&wanted).cloned();
         };
+
         let mut state = self.nodes[peer].snapshots.get(&wanted.0);
         if self.nodes[peer].byzantine && self.faults.strikes(FaultKind::Lie, peer) {
             // The adversary passes off its newest state as the requested one.
@@ -350,6 +374,7 @@ impl World {
             .cloned()
     }
 
+    /// Fetches and installs the state of a checkpoint. Schedules a retry if the fetch fails.
     pub(super) fn update(&mut self, index: usize, certificate: &Certificate) {
         let sequence = certificate.vote.sequence;
         if self.nodes[index].fetching != Some(sequence) {
@@ -358,6 +383,7 @@ impl World {
         let Some(state) = self.ask_for_state(index, certificate) else {
             return self.look_for_state(index, certificate.clone());
         };
+
         self.report[Count::Updates] += 1;
         self.nodes[index].fetching = None;
         let node = &mut self.nodes[index];
@@ -368,6 +394,7 @@ impl World {
         if let Some(spec) = self.spec.as_mut().filter(|_| !node.byzantine) {
             spec.updates(index, sequence);
         }
+
         let change = state.change;
         let done = node.done();
         self.step(
@@ -384,6 +411,7 @@ impl World {
         if let Message::Negotiate { nonce, .. } | Message::RecoveryInit { nonce, .. } = &message {
             self.nodes[from].asked = Some(*nonce);
         }
+
         let node = &self.nodes[from];
         if !node.byzantine {
             self.watch.sent(node, &message);
@@ -391,6 +419,7 @@ impl World {
                 spec.says(from, &message);
             }
         }
+
         let receivers: Vec<usize> = match to {
             To::One(key) => self.by_key.get(&key).copied().into_iter().collect(),
             To::All => {
@@ -406,6 +435,7 @@ impl World {
                     .collect()
             }
         };
+
         for receiver in receivers {
             for message in self.said(from, receiver, &message) {
                 self.transmit(from, receiver, message);
@@ -413,7 +443,8 @@ impl World {
         }
     }
 
-    /// Returns the messages that a node really sends: the original, unless it is an adversary.
+    /// Returns the messages that a node really sends: the original message, unless the node is an
+    /// adversary.
     fn said(&mut self, from: usize, to: usize, message: &Message) -> Vec<Message> {
         let node = &self.nodes[from];
         if let Some(adversary) = self.adversaries.get_mut(&from)
@@ -430,6 +461,7 @@ impl World {
                 stable,
                 window,
             };
+
             let said = adversary.says(message.clone(), to, &at, &mut rng);
             if said.acts.is_empty() || self.faults.strikes(FaultKind::Lie, from) {
                 said.acts.iter().for_each(|act| self.report[*act] += 1);
@@ -439,10 +471,12 @@ impl World {
         vec![message.clone()]
     }
 
+    /// Sends a message over the simulated network, which may drop, duplicate or delay it.
     pub(super) fn transmit(&mut self, from: usize, to: usize, message: Message) {
         let Some(to) = self.audience(from, to) else {
             return;
         };
+
         let apart = self
             .parted
             .as_ref()
@@ -457,6 +491,7 @@ impl World {
             self.report[Count::Lost] += 1;
             return;
         }
+
         let twice = !self.healed && rng.one_in(self.mix.repeat);
         let copies = if twice && self.faults.strikes(FaultKind::Repeat, link) {
             2
@@ -464,6 +499,7 @@ impl World {
             1
         };
         self.report[Count::Repeated] += copies - 1;
+
         let key = self.nodes[from].key;
         for _ in 0..copies {
             let most = if self.healed {
@@ -496,6 +532,7 @@ impl World {
         if !in_seat {
             return;
         }
+
         if !node.byzantine {
             self.made.insert(batch.digest());
         }

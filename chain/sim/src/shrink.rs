@@ -39,6 +39,7 @@ impl Shrunk {
             if self.runs >= most {
                 return false;
             }
+
             self.runs += 1;
             let run = Run {
                 order,
@@ -70,6 +71,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
     };
     let (report, struck) = run_with(&run);
     let violation = report.violation?;
+
     let kept: BTreeSet<Fault> = struck.into_iter().collect();
     let of = kept.len();
     let mut size = kept.len().div_ceil(2);
@@ -82,6 +84,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
         runs: 1,
         violation,
     };
+
     let kinds: BTreeSet<_> = shrunk.kept().iter().map(|fault| fault.kind).collect();
     for kind in kinds {
         let rest = shrunk
@@ -92,6 +95,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
             .collect();
         shrunk.still_fails_with(&rest, ORDERS[0], most);
     }
+
     while size > 0 && shrunk.runs < most {
         let mut at = 0;
         let mut less = false;
@@ -109,6 +113,7 @@ pub fn shrink(seed: u64, bug: Option<Bug>, most: usize) -> Option<Shrunk> {
                 at += size;
             }
         }
+
         // Repeat the last pass after any removal, since other faults may have become unnecessary.
         size = if size == 1 && less {
             1

@@ -150,10 +150,12 @@ impl Spec {
             self.history(node).proposed.insert(vote.vote);
             self.learn_vote(node, vote);
         }
+
         entry
             .votes
             .iter()
             .for_each(|vote| self.learn_vote(node, vote));
+
         if let Some(certificate) = &entry.committed {
             let block = (entry.proposal.sequence, entry.proposal.digest(&self.chain));
             self.history(node).proven.insert(block);
@@ -197,12 +199,14 @@ impl Spec {
             .filter_map(|c| Some(c.stable.as_ref()?.vote.sequence.0))
             .max();
         let low = base.max(stable.unwrap_or(0));
+
         let prepared = || new_view.changes.iter().flat_map(|c| &c.prepared);
         let high = prepared()
             .map(|p| p.proposal.sequence.0)
             .max()
             .unwrap_or(low)
             .max(low);
+
         let of = |n: u64| {
             let here = prepared().filter(|p| p.proposal.sequence.0 == n);
             match here.max_by_key(|p| p.certificate.vote.view) {
@@ -222,6 +226,7 @@ impl Spec {
         let Some(set) = self.sets.get(&certificate.vote.epoch.0).cloned() else {
             return;
         };
+
         let said = certificate.vote.signing_bytes(&self.chain);
         let seats = certificate.seats();
         let signed: BTreeSet<Seat> = seats
@@ -241,6 +246,7 @@ impl Spec {
                 ),
             );
         }
+
         for seat in certificate.seats() {
             let Some(who) = set.key(seat).and_then(|key| self.correct.get(key)).copied() else {
                 continue;
@@ -311,6 +317,7 @@ impl Spec {
                 {
                     self.history(node).own.insert(certificate.vote);
                 }
+
                 self.check_certificate(node, certificate);
                 let Vote {
                     sequence, digest, ..
@@ -327,6 +334,8 @@ impl Spec {
         }
     }
 
+    /// Checks that the nodes agree on where an epoch starts, and that no vote of an earlier epoch
+    /// is above `base`.
     fn begins(&mut self, node: usize, set: &ValidatorSet, base: u64) {
         let epoch = set.epoch().0;
         if *self.bases.entry(epoch).or_insert(base) != base {
@@ -336,6 +345,7 @@ impl Spec {
             );
         }
         self.sets.entry(epoch).or_insert_with(|| set.clone());
+
         let late = |vote: &&Vote| vote.epoch.0 < epoch && vote.sequence.0 > base;
         let late: Option<(usize, Vote)> = self
             .histories
@@ -360,6 +370,7 @@ impl Spec {
         let sequence = block.proposal.sequence;
         let digest = block.proposal.digest(&self.chain);
         self.check_certificate(node, &block.certificate);
+
         let quorum = self.quorum(block.proposal.epoch.0);
         let history = self.history(node);
         history.executed = sequence;
@@ -370,6 +381,7 @@ impl Spec {
         };
         let committed =
             history.votes.iter().any(seen) || history.proven.contains(&(sequence, digest));
+
         if !committed {
             self.fail(
                 node,
@@ -414,6 +426,7 @@ impl Spec {
                 ),
             );
         }
+
         let history = self.history(node);
         if let Some(missing) = proposal
             .batches
@@ -435,6 +448,7 @@ impl Spec {
         if known {
             return;
         }
+
         self.judged += 1;
         match v.kind {
             VoteKind::Prepare => self.judge_prepare(node, &v),
@@ -469,6 +483,7 @@ impl Spec {
                 }
             }
         }
+
         let history = self.history(node);
         let asked = history.asked.get(&v.epoch.0).copied().unwrap_or(0);
         history.own.insert(v);
@@ -478,6 +493,7 @@ impl Spec {
                 format_args!("cast {v:?} after requesting view {asked}"),
             );
         }
+
         let end = self.bases.get(&(v.epoch.0 + 1)).copied();
         if end.is_some_and(|end| v.sequence.0 > end) {
             self.fail(node, format_args!("cast {v:?} after the end of its epoch"));
@@ -494,6 +510,7 @@ impl Spec {
             digest,
             ..
         } = *vote;
+
         let null = Proposal::null(epoch, sequence).digest(&self.chain) == digest;
         let proposal = self.proposals.get(&digest).cloned();
         let history = self.history(node);
@@ -502,6 +519,7 @@ impl Spec {
             .flat_map(|p| &p.batches)
             .find(|b| !history.stored.contains(b))
             .copied();
+
         let begun = history
             .begun
             .get(&(epoch.0, view.0))
@@ -512,6 +530,7 @@ impl Spec {
             .any(|b| b.again.get(&sequence.0) == Some(&digest));
         let fresh = history.proposed.contains(vote)
             && (view.0 == 0 || begun.iter().any(|b| sequence.0 > b.high));
+
         if proposal.is_none() && !null {
             self.fail(node, format_args!("cast {vote:?} for an unknown proposal"));
         }
@@ -539,9 +558,11 @@ impl Spec {
         for prepared in &change.prepared {
             self.check_certificate(node, &prepared.certificate);
         }
+
         let history = self.history(node);
         let asked = history.asked.entry(epoch).or_default();
         *asked = view.max(*asked);
+
         let owns = |vote: &Vote| {
             let mut here = change
                 .prepared
@@ -571,6 +592,7 @@ impl Spec {
         let Some(set) = self.sets.get(&new_view.epoch.0).cloned() else {
             return;
         };
+
         let seats: BTreeSet<_> = new_view.changes.iter().map(|c| c.seat).collect();
         let all_for_it = new_view
             .changes
@@ -582,6 +604,7 @@ impl Spec {
                 format_args!("started view {} without a quorum", new_view.view),
             );
         }
+
         let primary = set
             .key(primary(&set, new_view.view))
             .and_then(|key| self.correct.get(key));
@@ -595,6 +618,7 @@ impl Spec {
                 ),
             );
         }
+
         self.learn_new_view(node, new_view);
     }
 }

@@ -42,6 +42,7 @@ impl Stormed {
             ..Config::default()
         };
         let chain = ChainId(Digest([3; 32]));
+
         let mut disk = Durable::new(set);
         if rng.one_in(5) {
             disk.apply(&Record::Amnesia(Nonce(seed)));
@@ -53,6 +54,7 @@ impl Stormed {
             disk.clone(),
         )
         .expect("the configuration should be valid");
+
         let inputs = [Input::Start {
             secret: Nonce(seed),
             change: None,
@@ -61,6 +63,7 @@ impl Stormed {
         .into();
         let asked = Nonce(0);
         let said = BTreeMap::new();
+
         Self {
             chain,
             config,
@@ -98,6 +101,7 @@ impl Stormed {
         }
         .message(from);
         let kind = message.kind();
+
         let window = self.config.window();
         let chain = &self.chain;
         let sets = &self.disk.sets;
@@ -110,6 +114,7 @@ impl Stormed {
         };
         let verified = verify(rules, from, message);
         let taken = verified.is_ok();
+
         self.inputs.extend(verified.ok().map(Input::Message));
         self.inputs.push_back(Input::Tick);
         while let Some(input) = self.inputs.pop_front() {
@@ -117,6 +122,7 @@ impl Stormed {
                 self.perform(output);
             }
         }
+
         let bound = 2 * window as usize + 4 + self.keys.len();
         let size = self.replica.log_size();
         assert!(
@@ -150,6 +156,7 @@ impl Stormed {
                         .collect();
                     self.change = Some(SetChange::new(sequence, keys, rejoined).unwrap());
                 }
+
                 let state = state(sequence);
                 let change = self.change.clone();
                 self.inputs.push_back(Input::Executed {
@@ -191,6 +198,7 @@ impl Stormed {
             Output::Diverged { .. } => "diverged",
             _ => "other",
         };
+
         *self.said.entry(what).or_default() += 1;
     }
 }

@@ -49,6 +49,7 @@ impl Streams {
             0
         };
         let seed = self.seed ^ other << 40;
+
         self.rng.entry(stream).or_insert_with(|| {
             let [kind, a, b] = match stream {
                 Stream::Link(from, to) => [1, from, to],

@@ -19,6 +19,7 @@ fn mix(key: &PublicKey, bytes: &[u8]) -> u64 {
             state ^= state >> 29;
         }
     };
+
     eat(key);
     eat(bytes);
     state

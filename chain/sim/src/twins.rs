@@ -25,11 +25,13 @@ impl World {
         if seats.is_empty() {
             return;
         }
+
         for index in 0..self.nodes.len() {
             if !seats.contains(&index) && rng.one_in(2) {
                 self.twins.audience.insert(index);
             }
         }
+
         for first in seats {
             let second = self.nodes.len();
             let (set, ledger) = &self.genesis;
@@ -47,12 +49,14 @@ impl World {
         if self.twins.second.is_empty() {
             return Some(to);
         }
+
         let Twins { second, audience } = &self.twins;
         let is_twin = |n: usize| second.contains_key(&n) || second.values().any(|s| *s == n);
         let side = audience.contains(&from);
         if is_twin(from) {
             self.report[Count::Twins] += 1;
         }
+
         match second.get(&to) {
             Some(other) => Some(if side { *other } else { to }),
             None if is_twin(from) && audience.contains(&to) != side => None,

@@ -33,6 +33,8 @@ pub(super) fn chaos_ms(size: usize) -> u64 {
 /// Time allowed after healing for all requests to execute, in virtual milliseconds.
 const HEAL_MS: u64 = 300_000;
 
+/// An event in virtual time. An event that names a node's incarnation is ignored if the node has
+/// crashed since.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Event {
     Deliver {
@@ -76,6 +78,7 @@ pub(super) enum Event {
     Heal,
 }
 
+/// A queued event, with its time and a serial number that orders simultaneous events.
 struct At(u64, u64, Event);
 
 impl PartialEq for At {
@@ -228,6 +231,7 @@ impl World {
             },
             ..config
         };
+
         let chain = ChainId(Digest([3; 32]));
         // Real signatures are slow, so only one in 64 of the small worlds uses them.
         let keys = if seed / 6 % 64 == 5 && size <= 7 {
@@ -244,6 +248,7 @@ impl World {
             .map(|n| Node::new(n, (keys, n), &set, ledger.clone()))
             .collect();
         let by_key = nodes.iter().map(|n| (n.key, n.index)).collect();
+
         let mut report = Report::of(size);
         report[Count::Sealed] = u64::from(keys == Keys::Real);
         let mut world = Self {
@@ -278,6 +283,7 @@ impl World {
             has_extra_checkpoints: seed % 5 >= 3,
             streams: Streams::new(seed, order),
         };
+
         let faulty = rng.roll(set.faulty() as u64 + 1) as usize;
         for _ in 0..faulty {
             let index = rng.roll(size as u64) as usize;
@@ -288,6 +294,7 @@ impl World {
         if seed / 6 % 3 == 2 {
             world.make_twins(&mut Rng::new(!seed));
         }
+
         if seed / 6 % 3 == 1 || keys == Keys::Real {
             let correct = world.correct().map(|n| (n.key, n.index)).collect();
             let interval = config.checkpoint_interval;
@@ -299,6 +306,7 @@ impl World {
                 correct,
             ));
         }
+
         if world.mix.skew_ms > 0 {
             let mut rng = Rng::new(seed.rotate_left(17));
             for node in &mut world.nodes {
@@ -307,9 +315,11 @@ impl World {
                 world.report[Count::Skewed] += 1;
             }
         }
+
         for index in 0..world.nodes.len() {
             world.begin(index);
         }
+
         let faults = world.mix.crashes + world.mix.partitions;
         for _ in 0..faults * 2 {
             let at = rng.roll(chaos_ms(size));
@@ -330,6 +340,7 @@ impl World {
         self.at(self.now + ms, event);
     }
 
+    /// Processes events until the run completes, times out or violates an invariant.
     fn go(&mut self) {
         while let Some(Reverse(At(time, _, event))) = self.queue.pop() {
             if time > chaos_ms(self.report.size) + HEAL_MS {
@@ -338,6 +349,7 @@ impl World {
                     "no liveness: the run did not finish long after healing: {what}"
                 ));
             }
+
             let refused = self
                 .spec
                 .as_ref()
@@ -345,10 +357,12 @@ impl World {
             if self.watch.violation.is_some() || refused || (self.healed && self.is_done()) {
                 return;
             }
+
             self.now = time;
             self.report[Count::Events] += 1;
             self.handle(event);
         }
+
         self.watch
             .fail("the event queue ran empty before the run finished".into());
     }
@@ -374,6 +388,7 @@ impl World {
         if !self.report[Count::Events].is_multiple_of(64) || !self.missing().is_empty() {
             return false;
         }
+
         let heights = self
             .members()
             .into_iter()
@@ -399,12 +414,13 @@ impl World {
             .collect()
     }
 
-    /// Returns a node's possibly skewed clock reading. `when` is the inverse.
+    /// Returns a node's possibly skewed clock reading.
     fn clock(&self, index: usize) -> Time {
         let node = &self.nodes[index];
         Time(self.now * node.rate / 1000 + node.ahead_ms)
     }
 
+    /// Returns the virtual time at which a node's clock reads `clock`.
     fn when(&self, index: usize, clock: Time) -> u64 {
         let node = &self.nodes[index];
         (clock.0.saturating_sub(node.ahead_ms) as u128 * 1000).div_ceil(u128::from(node.rate))
@@ -417,6 +433,7 @@ impl World {
             let Some(r) = &node.replica else {
                 return format!("\n  {}: down", node.index);
             };
+
             let member = r.set().seat_of(&node.key).is_some();
             let byzantine = node.byzantine;
             let epoch = r.epoch();
@@ -431,14 +448,18 @@ impl World {
                 r.describe()
             )
         };
+
         self.missing() + &self.nodes.iter().map(one).collect::<String>()
     }
 
+    /// Describes the first reason why the run is unfinished, or returns an empty string if there is
+    /// none.
     fn missing(&self) -> String {
         let members = self.members();
         if members.is_empty() {
             return "all nodes are down".into();
         }
+
         for node in &members {
             let Some(replica) = &node.replica else {
                 return format!("node {} is down", node.index);
@@ -451,6 +472,7 @@ impl World {
                     replica.epoch()
                 );
             }
+
             for other in &members {
                 if let Some(request) = other.taken.iter().find(|r| !node.ledger.done.contains(r)) {
                     let epoch = replica.epoch();
@@ -478,9 +500,11 @@ impl World {
         node.recovers = node.life > 0;
         node.replica = Some(replica);
         node.sets = node.disk.sets.clone();
+
         if let Some(spec) = self.spec.as_mut().filter(|_| !node.byzantine) {
             spec.restarts(index, node.ledger.sequence);
         }
+
         self.perform(index, outputs);
         self.watch_step(index);
     }
@@ -507,6 +531,7 @@ impl World {
                 if let Some(spec) = &mut self.spec {
                     spec.stores(node, digest);
                 }
+
                 let done = self.nodes[node].ledger.has_all_of(&batch);
                 self.nodes[node].batches.insert(digest, *batch);
                 self.step(node, Input::BatchStored { digest, done });
@@ -557,9 +582,11 @@ impl World {
         if self.nodes[to].replica.is_none() {
             return;
         }
+
         if let Some(adversary) = self.adversaries.get_mut(&to) {
             adversary.hears(&message, self.streams.of(Stream::Lie(to)));
         }
+
         let rules = Rules {
             chain: &self.chain,
             sets: &self.nodes[to].sets,
@@ -582,11 +609,13 @@ impl World {
                         .map(wmall_rbft::Rbft::doing)
                 };
                 let before = doing(self);
+
                 if let Some(spec) = self.spec.as_mut().filter(|_| !self.nodes[to].byzantine) {
                     spec.hears(to, verified.message());
                 }
                 self.step(to, Input::Message(verified));
                 self.watch_peer(to, &from);
+
                 if stale && !self.nodes[to].byzantine && doing(self) != before {
                     self.watch.fail(format!(
                         "node {to} acted on a recovery response with a stale nonce"
@@ -620,8 +649,12 @@ impl World {
         self.watch_step(index);
     }
 
-    /// Returns the limits on what one peer may make a replica hold: votes (a window of votes, a checkpoint
-    /// vote per block and one beyond, and a view change), batches in its two accounts, and batch reports.
+    /// Returns the limits on the entries that one peer may make a replica hold, in this order:
+    ///
+    /// - votes: a window of votes, a checkpoint vote per block and one beyond the window, and a
+    ///   view change
+    /// - batches in the peer's two accounts
+    /// - batch reports
     fn per_peer_limits(&self) -> [usize; 3] {
         let batches = self.config.batches_per_seat;
         [
@@ -641,6 +674,7 @@ impl World {
         if node.byzantine || !(adversary || self.report[Count::Events].is_multiple_of(16)) {
             return;
         }
+
         let held = node
             .replica
             .as_ref()
@@ -657,11 +691,13 @@ impl World {
         }
     }
 
+    /// Checks a node's invariants after a step, and schedules its next tick.
     fn watch_step(&mut self, index: usize) {
         let of_a_peer: usize = self.per_peer_limits().iter().sum();
         let bound = (self.report.size + 2) * (of_a_peer + self.config.window() as usize);
         let window = self.config.window();
         let node = &mut self.nodes[index];
+
         if node.recovers
             && node
                 .replica
@@ -671,6 +707,7 @@ impl World {
             node.recovers = false;
             self.report[Count::Recoveries] += 1;
         }
+
         if !node.byzantine {
             self.watch.stepped(node, window, bound);
             // Periodically compare the replica's indexes with a full recomputation.
@@ -680,6 +717,7 @@ impl World {
                 self.watch.fail(format!("node {index}: {why}"));
             }
         }
+
         let Some(next) = node
             .replica
             .as_ref()

@@ -36,6 +36,7 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
     let events = AtomicU64::new(0);
     let found = Mutex::new(Vec::new());
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
+
     let work = || {
         let mut sums: BTreeMap<usize, Report> = BTreeMap::new();
         loop {
@@ -43,11 +44,14 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
             if seed >= from + seeds {
                 return sums;
             }
+
             let report = run_one(seed);
             if let Some(violation) = &report.violation {
+                // Move past the last seed, so that all workers stop.
                 next.store(u64::MAX / 2, Ordering::Relaxed);
                 found.lock().unwrap().push(explain(seed, violation));
             }
+
             let all =
                 events.fetch_add(report[Count::Events], Ordering::Relaxed) + report[Count::Events];
             let ended = done.fetch_add(1, Ordering::Relaxed) + 1;
@@ -60,6 +64,7 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
             sums.entry(report.size).or_default().add(&report);
         }
     };
+
     let parts: Vec<_> = std::thread::scope(|scope| {
         let running: Vec<_> = (0..workers).map(|_| scope.spawn(work)).collect();
         running
@@ -67,6 +72,7 @@ fn run_all(from: u64, seeds: u64) -> (BTreeMap<usize, Report>, Vec<String>) {
             .map(|worker| worker.join().unwrap())
             .collect()
     });
+
     let mut sums: BTreeMap<usize, Report> = BTreeMap::new();
     for (size, report) in parts.into_iter().flatten() {
         sums.entry(size).or_default().add(&report);
@@ -82,6 +88,7 @@ fn explain(seed: u64, violation: &str) -> String {
             "seed {seed} ({again} shows it again), and only if nobody counts: {violation}"
         );
     };
+
     format!(
         "seed {seed} ({again} shows it again): {violation}\n\n{} of its {} troubles and requests are enough \
          (after {} runs; WMALL_ORDER={} WMALL_ONLY={} with it shows that): {}",
@@ -118,11 +125,13 @@ fn no_seed_breaks_what_must_hold() {
     let from = number("WMALL_FROM", 0);
     let started = Instant::now();
     let (sums, found) = run_all(from, seeds);
+
     let mut all = Report::default();
     for (size, report) in &sums {
         println!("N = {size}: {report}");
         all.add(report);
     }
+
     let seconds = started.elapsed().as_secs_f64();
     let summary = format!(
         "{seeds} seeds from {from} in {seconds:.0} s, {} violations: {all}",
@@ -132,10 +141,12 @@ fn no_seed_breaks_what_must_hold() {
     if let Ok(file) = std::env::var("WMALL_SUMMARY") {
         std::fs::write(file, summary + "\n").unwrap();
     }
+
     assert!(found.is_empty(), "{}", found.join("\n\n"));
     if seeds < FULL_RUN {
         return;
     }
+
     // A pass proves nothing unless the faults really occurred.
     for (size, sum) in &sums {
         let below = sum.below_the_floor();
@@ -147,6 +158,7 @@ fn no_seed_breaks_what_must_hold() {
         "only {} events",
         all[Count::Events]
     );
+
     // Checked over all sizes, because in a large set some node always has the state.
     let missed = all[Count::NoSource];
     assert!(missed >= 100, "only {missed} times nobody had a state");
@@ -163,6 +175,7 @@ fn any_message_is_taken_or_refused_in_any_state() {
     let mut taken = 0u64;
     let mut kinds = BTreeMap::new();
     let mut said = BTreeMap::new();
+
     for life in 0..messages / MESSAGES_PER_REPLICA {
         let mut replica = Stormed::new(life);
         for _ in 0..MESSAGES_PER_REPLICA {
@@ -175,12 +188,14 @@ fn any_message_is_taken_or_refused_in_any_state() {
             *said.entry(what).or_insert(0u64) += times;
         }
     }
+
     println!("taken and refused: {kinds:?}; said: {said:?}");
     assert!(taken > messages / 3, "nearly all were refused: {kinds:?}");
     assert!(
         kinds.len() == 16 && kinds.values().all(|[taken, _]| *taken > 0),
         "{kinds:?}"
     );
+
     for what in [
         "prepare",
         "commit",
@@ -211,6 +226,7 @@ fn soak_every_planted_bug_is_found() {
         .into_iter()
         .filter(|bug| format!("{bug:?}").contains(&only))
         .collect();
+
     let next = AtomicUsize::new(0);
     let hunt = || {
         let mut missed = Vec::new();
@@ -230,6 +246,7 @@ fn soak_every_planted_bug_is_found() {
         }
         missed
     };
+
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
     let missed: Vec<Bug> = std::thread::scope(|scope| {
         let running: Vec<_> = (0..workers).map(|_| scope.spawn(hunt)).collect();
@@ -248,6 +265,7 @@ fn a_failure_is_shortened_and_shows_itself_again() {
     let seed = (0..HUNT)
         .find(|seed| run(*seed, bug).violation.is_some())
         .expect("a seed that finds it");
+
     let shrunk = shrink(seed, bug, MAX_SHRINK_RUNS).expect("it fails");
     let list = Fault::list(shrunk.kept());
     println!(
@@ -256,6 +274,7 @@ fn a_failure_is_shortened_and_shows_itself_again() {
         shrunk.of,
         shrunk.runs
     );
+
     assert!(
         shrunk.kept().len() * 10 < shrunk.of,
         "{} of {} are left",
@@ -263,6 +282,7 @@ fn a_failure_is_shortened_and_shows_itself_again() {
         shrunk.of
     );
     assert_eq!(Fault::listed(&list), *shrunk.kept());
+
     let (again, struck) = run_with(&shrunk.run);
     assert_eq!(again.violation.as_deref(), Some(&*shrunk.violation));
     assert_eq!(
@@ -270,6 +290,7 @@ fn a_failure_is_shortened_and_shows_itself_again() {
         *shrunk.kept(),
         "all that is kept happens"
     );
+
     let mended = Run {
         bug: None,
         ..shrunk.run

@@ -40,12 +40,13 @@ const MIN_BUCKET_RETENTION_MS: u64 = 365 * 86_400_000;
 const SAMPLE: usize = 2;
 /// Maximum number of names to try when storing one file.
 const TRIES: usize = 3;
-/// Sizes in bytes for partial reads of a segment: the prefix that holds its header (`START`), the suffix that
-/// is read first for its table (`TABLE`), the largest table (`MAX_TABLE_BYTES`), and the largest run of blocks
-/// between two waypoints of the table (`MAX_BLOCK_RUN_BYTES`).
+/// Size of the prefix of a segment that is read to get its header.
 const START: u64 = 8 << 10;
+/// Size of the suffix of a segment that is read first to get its table.
 const TABLE: u64 = 64 << 10;
+/// Size of the largest segment table that is read.
 const MAX_TABLE_BYTES: u64 = 16 << 20;
+/// Size of the largest run of blocks between two waypoints of a segment's table.
 const MAX_BLOCK_RUN_BYTES: u64 = 256 << 20;
 
 /// The properties of the store on which pruning depends.
@@ -118,16 +119,19 @@ impl Buckets {
         if self.is_checked.load(Ordering::Relaxed) {
             return Ok(());
         }
+
         let long = within(self.store.bucket(self.long.clone())).await?;
         if long.rules.retention_ms < MIN_BUCKET_RETENTION_MS {
             return Err(ArchiveError::Retention(self.long.clone()));
         }
+
         within(self.store.bucket(self.short.clone())).await?;
         self.is_checked.store(true, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Returns the interval of a periodic check of the archive. It is longer between sites, where traffic has a price.
+    /// Returns the interval of a periodic check of the archive. The interval is longer if the store
+    /// is at another site, because traffic between sites costs money.
     pub(super) fn interval(&self, within_site: std::time::Duration) -> std::time::Duration {
         if self.store.is_wide_area() {
             10 * within_site
@@ -271,6 +275,7 @@ impl Buckets {
             first: at,
             file: file_id(&bytes[..])?,
         };
+
         let bucket = if is_for_good { &self.long } else { &self.short };
         self.put_in(bucket, &name, &mut Cursor::new(bytes))
             .await
@@ -290,6 +295,7 @@ impl Buckets {
             first: at,
             file: file_id(&bytes[..])?,
         };
+
         if self.find(&name).await?.is_none() {
             self.put_in(&self.long, &name, &mut Cursor::new(bytes))
                 .await?;
@@ -305,6 +311,7 @@ impl Buckets {
     ) -> Result<StoredFile, ArchiveError> {
         let mut object = name.object()?;
         let has_blocks = matches!(name.kind, Kind::Segment | Kind::Tail);
+
         for _ in 0..TRIES {
             let put = with_progress_timeout(async |progress| {
                 let options = PutOptions {
@@ -333,13 +340,16 @@ impl Buckets {
                     });
                 }
             }
+
             // The name is taken, either by the same file from a faster validator or by an invalid object.
             if let Some(placed) = self.find_in(bucket, name).await? {
                 return Ok(placed);
             }
+
             content.rewind().await?;
             object = name.object_with(u64::from_le_bytes(wmall_runtime::random::bytes()))?;
         }
+
         Err(ArchiveError::NotProven(format!(
             "cannot store {name}: other files have taken every name that was tried"
         )))
@@ -358,6 +368,7 @@ impl Buckets {
                 "{name} is no longer in the store"
             )));
         }
+
         within(self.store.check(name.file, Ack::Quorum, SAMPLE)).await?;
         Ok(manifest)
     }
@@ -400,6 +411,7 @@ impl Buckets {
         let missing = || ArchiveError::NotProven(format!("{name} does not contain block {height}"));
         let whole = self.get(name, None, u64::MAX).await?;
         let size = whole.size();
+
         let mut wanted = TABLE;
         let table = loop {
             let end = size.saturating_sub(wanted)..size;
@@ -410,12 +422,14 @@ impl Buckets {
                 Err(_) => return Err(missing()),
             }
         };
+
         let place = table.place(height).ok_or_else(missing)?;
         let bytes = collect(
             self.get(name, Some(place.bytes.clone()), MAX_BLOCK_RUN_BYTES)
                 .await?,
         )
         .await?;
+
         let mut reader = SegmentReader::resume(&bytes[..], chain, &place);
         loop {
             let block = reader.next_block()?.ok_or_else(missing)?;
@@ -450,6 +464,7 @@ impl Buckets {
         if download.length() > room {
             return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
         }
+
         let mut file = File::create(path).await?;
         let (parts, pipe) = Pipe::new();
         let reading = wmall_tasks::blocking(move || read(pipe));
@@ -458,6 +473,7 @@ impl Buckets {
             // The reader may finish before the end of the file.
             let _ = parts.send(part).await;
         }
+
         drop(parts);
         file.flush().await?;
         reading.await.map_err(|_| ArchiveError::Ended)?
@@ -483,6 +499,7 @@ impl Buckets {
             Some(keys) => keys.get(name.file, range).await?,
             None => within(self.store.get(&Source::File(name.file), range)).await?,
         };
+
         match download.length() {
             length if length > max => Err(ArchiveError::NotProven(format!(
                 "{name} is too large: {length} bytes"
@@ -508,6 +525,7 @@ impl Buckets {
                 let (entries, goes_on) = within(listing).await?;
                 after = entries.last().map(|entry| entry.name.clone());
                 let is_last = !goes_on || after.as_ref().is_none_or(|last| *last >= until);
+
                 for entry in entries.into_iter().filter(|entry| entry.name < until) {
                     self.remove_one(entry).await?;
                 }

@@ -21,9 +21,9 @@ pub(crate) const PAGE: u32 = 100;
 /// How long a listing may take to return a page or the next usable file.
 pub(crate) const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Maximum number of candidates that are collected in one pass, to be tried newest first. `LISTING_TIME_LIMIT` limits
-/// the time that the pass may take.
+/// Maximum number of candidates that are collected in one pass, to be tried newest first.
 pub(crate) const MAX_CANDIDATES: usize = 256;
+/// Maximum duration of one pass over a listing.
 const LISTING_TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// Maximum number of names that are remembered, so that an invalid file is read only once. Beyond this, the
@@ -60,6 +60,7 @@ impl NameSet {
         if !error.is_permanent() {
             return Err(error);
         }
+
         tracing::warn!(
             name: "a_segment_of_the_archive_is_passed_over",
             %name, %error,
@@ -104,6 +105,7 @@ pub(crate) struct Candidates<'a> {
     /// The listing of each bucket starts after `from` and ends before `until`.
     from: Option<ObjectName>,
     until: Option<ObjectName>,
+    /// The name after which the next page starts.
     after: Option<ObjectName>,
     page: VecDeque<StoredFile>,
 }
@@ -137,6 +139,7 @@ impl<'a> Candidates<'a> {
             let Some(bucket) = self.buckets.front() else {
                 return Ok(None);
             };
+
             let (mut entries, goes_on) = within(self.store.list(
                 (*bucket).clone(),
                 self.prefix.clone(),
@@ -144,6 +147,7 @@ impl<'a> Candidates<'a> {
                 PAGE,
             ))
             .await?;
+
             self.after = entries.last().map(|entry| entry.name.clone());
             let listed = entries.len();
             entries.retain(|entry| self.until.as_ref().is_none_or(|until| entry.name < *until));
@@ -151,6 +155,7 @@ impl<'a> Candidates<'a> {
                 self.buckets.pop_front();
                 self.after.clone_from(&self.from);
             }
+
             for entry in entries {
                 match entry.name.as_str().parse::<ArchiveName>() {
                     Ok(name) if name.file == entry.record.file => {
@@ -195,7 +200,8 @@ impl<'a> Candidates<'a> {
             match progress::timeout(limit, self.next()).await {
                 Ok(next) => return next,
                 Err(_) if self.after != before => {}
-                // The distance is known only once the client has connected.
+                // Retry with the longer timeout: the client learns that the store is remote only
+                // once it has connected.
                 Err(_) if limit == PAGE_TIMEOUT && self.store.is_wide_area() => {}
                 Err(_) => return Err(ArchiveError::Late(limit)),
             }
@@ -230,6 +236,7 @@ impl<'a> Candidates<'a> {
                 newest.pop_front();
             }
         };
+
         self.each(add).await?;
         Ok(newest.into())
     }

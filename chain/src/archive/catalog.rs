@@ -28,6 +28,7 @@ fn file_name(name: &ArchiveName) -> String {
     name.to_string().split_off(Kind::Segment.prefix().len())
 }
 
+/// Returns a range bound that sorts before every segment that ends at `last`.
 fn lowest_ending_at(last: Sequence) -> ArchiveName {
     ArchiveName {
         kind: Kind::Segment,
@@ -42,6 +43,7 @@ impl Catalog {
     pub(crate) fn open(data_dir: &Path) -> Result<Self> {
         let directory = data_dir.join("catalog");
         fs::create_dir_all(&directory)?;
+
         let mut names = BTreeSet::new();
         for entry in fs::read_dir(&directory)? {
             let name = format!(
@@ -51,6 +53,7 @@ impl Catalog {
             );
             names.extend(name.parse::<ArchiveName>().ok());
         }
+
         Ok(Self {
             directory,
             names: Mutex::new(names),
@@ -102,7 +105,8 @@ impl Catalog {
 
     /// Returns the segment that contains the block at `height`.
     pub(super) fn covering(&self, height: Sequence) -> Option<ArchiveName> {
-        // Segments can overlap, because a hostile validator can cut valid blocks differently.
+        // Segments can overlap, because a hostile validator can split valid blocks at different
+        // boundaries.
         self.names()
             .range(lowest_ending_at(height)..)
             .find(|name| name.first <= height)
@@ -137,6 +141,7 @@ mod tests {
                 manifest,
             )
         };
+
         let known = [segment(1, 20), segment(41, 300)];
         let catalog = Catalog::open(directory.path()).unwrap();
         known
@@ -151,6 +156,7 @@ mod tests {
         );
         assert_eq!([21, 40, 301].map(found), [None; 3]);
         assert_eq!(catalog.manifest(&known[1].0).unwrap(), known[1].1);
+
         let (overlapping, manifest) = segment(21, 310);
         catalog.add(&overlapping, &manifest).unwrap();
         assert_eq!(found(21), Some(overlapping));

@@ -43,8 +43,9 @@ struct Comparison<'a> {
     newer: Vec<CertifiedCheckpoint>,
     /// Validator sets that were learnt from the archive's epoch records.
     clients: BTreeMap<Epoch, LightClient>,
-    /// Whether the store answered a listing in this run, and whether it delivered a file.
+    /// Whether the store answered a listing in this run.
     has_listed: bool,
+    /// Whether the store delivered a file in this run.
     has_read: bool,
 }
 
@@ -70,6 +71,7 @@ pub(super) async fn compare(
         has_listed,
         has_read,
     };
+
     let mut first = Some(first);
     let started = Instant::now();
     let mut has_succeeded = false;
@@ -78,6 +80,7 @@ pub(super) async fn compare(
         let outcome = timeout(TIMEOUT, comparison.run())
             .await
             .unwrap_or(Err(ArchiveError::Late(TIMEOUT)));
+
         if !comparison.has_listed || outcome.is_ok() {
             failing_since = Instant::now();
         }
@@ -87,10 +90,12 @@ pub(super) async fn compare(
         } else {
             Ok(())
         };
+
         let is_progressing =
             comparison.has_read && matches!(outcome, Err(ArchiveError::Late(TIMEOUT)));
         let is_unreachable = !is_progressing && started.elapsed() >= UNREACHABLE_AFTER;
         let newer = comparison.newer.clone();
+
         match &outcome {
             Ok(()) => context
                 .status
@@ -101,6 +106,7 @@ pub(super) async fn compare(
             }
         }
         has_succeeded |= outcome.is_ok();
+
         // A send fails only if the engine has stopped.
         match first.take_if(|_| has_succeeded || is_unreachable) {
             Some(first) => drop(first.send(newer)),
@@ -109,6 +115,7 @@ pub(super) async fn compare(
             }
             None => {}
         }
+
         tokio::time::sleep(if has_succeeded {
             buckets.interval(INTERVAL)
         } else {
@@ -123,6 +130,7 @@ impl Comparison<'_> {
         self.has_listed = false;
         self.has_read = false;
         self.settle()?;
+
         let mut failure = None;
         loop {
             let stable = self.stable();
@@ -136,6 +144,7 @@ impl Comparison<'_> {
                 .newest(is_new)
                 .await?;
             self.has_listed = true;
+
             for placed in found.iter().rev() {
                 let examined = timeout(READ_TIMEOUT, self.examine(&placed.name)).await;
                 match examined.unwrap_or(Err(ArchiveError::Late(READ_TIMEOUT))) {
@@ -147,12 +156,15 @@ impl Comparison<'_> {
                     }
                 }
             }
+
             if found.len() < MAX_CANDIDATES || failure.is_some() {
                 break;
             }
         }
+
         self.settle()?;
         failure.map_or(Ok(()), Err)?;
+
         if let Some(open) = self
             .context
             .status
@@ -185,11 +197,14 @@ impl Comparison<'_> {
                 .map_err(ArchiveError::Conflict)?;
             self.agreed = self.agreed.max(height);
         }
+
         self.newer
             .drain(..self.newer.len().saturating_sub(MAX_CANDIDATES));
         Ok(())
     }
 
+    /// Reads a certificate and compares it with the local history. A valid certificate above the
+    /// local stable checkpoint is kept in `newer`.
     async fn examine(&mut self, name: &ArchiveName) -> Result<(), ArchiveError> {
         let certified = read_proof(name, self.buckets).await?.checkpoint;
         let height = certified.checkpoint.sequence;
@@ -200,6 +215,7 @@ impl Comparison<'_> {
         {
             return Ok(());
         }
+
         self.verify(&certified).await?;
         if is_final {
             return self
@@ -225,11 +241,13 @@ impl Comparison<'_> {
         if epoch < oldest {
             return Err(retired());
         }
+
         if local_client(&self.context.ledger, epoch)
             .is_some_and(|client| client.check(certified, &Zip215).is_ok())
         {
             return Ok(());
         }
+
         // The epoch is ahead of the local history, or belongs to another branch.
         let mut client = match self.clients.range(oldest..=epoch).next_back() {
             Some((_, client)) => client.clone(),

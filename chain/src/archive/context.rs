@@ -31,6 +31,7 @@ impl ArchiveContext {
         if consensus.is_diverged(ledger) || !status.may_write_archive(ledger.heights().stable) {
             return None;
         }
+
         let report = consensus.report();
         let delay_ms = turn_delay_ms(
             first,

@@ -18,6 +18,7 @@ use super::error::ArchiveError;
 use crate::storage::block_log::BlockLog;
 use crate::storage::file_id::file_id;
 
+/// The file that records where the draft starts.
 const START: &str = "start";
 
 /// The state of a draft after it has been extended.
@@ -54,9 +55,11 @@ impl Draft {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(error.into()),
         };
+
         let mut start = SegmentStart::genesis(chain, time);
         if let Some(known) = known {
-            // The data directory may have been assembled from two different ones.
+            // The data directory may have been assembled from two different directories, so verify
+            // the position.
             if blocks
                 .is_hash_of(Sequence(known.first.0.saturating_sub(1)), &known.parent)
                 .unwrap_or(false)
@@ -70,6 +73,7 @@ impl Draft {
                 );
             }
         }
+
         Self::begin(directory, chain, start)
     }
 
@@ -90,6 +94,7 @@ impl Draft {
         let mut file = BufWriter::new(File::create(directory.join("draft"))?);
         let (writer, head) = SegmentWriter::begin(chain, start);
         file.write_all(&head)?;
+
         Ok(Self {
             directory: directory.to_path_buf(),
             chain: *chain,
@@ -125,6 +130,7 @@ impl Draft {
         let Some(&since) = self.times.first() else {
             return false;
         };
+
         let open = Open {
             bytes: self.writer.length(),
             blocks: self.writer.count(),
@@ -190,6 +196,7 @@ impl Draft {
     ) -> Result<(PathBuf, FileId), ArchiveError> {
         let (end, table) = self.writer.finish(last).ok_or(ArchiveError::Block(last))?;
         self.file.flush()?;
+
         let path = self.directory.join("cut");
         let mut out = File::create(&path)?;
         let mut blocks = File::open(self.directory.join("draft"))?.take(end);
@@ -201,9 +208,11 @@ impl Draft {
             )?,
             None => std::io::copy(&mut content, &mut out)?,
         };
+
         if blocks.limit() > 0 {
             return Err(ArchiveError::Io(std::io::ErrorKind::UnexpectedEof.into()));
         }
+
         let file = file_id(BufReader::new(File::open(&path)?))?;
         Ok((path, file))
     }

@@ -36,9 +36,11 @@ impl Archiver {
             self.archived = persisted;
             (self.notify)(ArchiveEvent::Archived(persisted));
         }
+
         self.due = None;
         self.due_since = None;
         self.tail = None;
+
         if let Some(start) = self
             .agreed_start()
             .await
@@ -57,10 +59,12 @@ impl Archiver {
             }
             return Ok(is_known);
         }
+
         let stable = Sequence(self.context.ledger.heights().stable);
         let found = next_file(&self.buckets, &self.invalid, &self.rule, (lacking, stable)).await?;
         // A snapshot from a peer may be ahead of the archive.
         let Some(name) = found else { return Ok(false) };
+
         if let Err(error) = self.fill_from(&name).await {
             self.invalid.skip_if_invalid(&name, error)?;
         }
@@ -76,6 +80,7 @@ impl Archiver {
             .iter()
             .last()
             .map(ValidatorSet::faulty)?;
+
         let mut asking = JoinSet::new();
         let mut starts = Vec::new();
         for peer in self.peers.connected() {
@@ -84,6 +89,7 @@ impl Archiver {
                 peers.ask(&peer, &Request::Segment).await
             }));
         }
+
         while let Some(response) = asking.join_next().await {
             if let Ok(Ok(Ok(Response::Segment(start)))) = response {
                 if starts.iter().filter(|other| **other == start).count() >= faulty {
@@ -105,6 +111,7 @@ impl Archiver {
         self.buckets
             .fetch(name, &path, (max_segment_bytes(&rule, interval), room))
             .await?;
+
         let filling = self.with_draft(move |draft, ledger| {
             let file = File::open(&path)?;
             std::fs::remove_file(&path)?;

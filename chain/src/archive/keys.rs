@@ -1,8 +1,9 @@
 //! Agrees on the keys of a channel's archive, through the store.
 //!
-//! Each epoch has its own key, so the key changes whenever a member leaves. The first validator to need it writes a
-//! record to the first free name `keys/EPOCH-SLOT`, which retention then protects. Every validator seals with the first
-//! record that a member has signed, so all of them derive the same files.
+//! Each epoch has its own key, so the key changes whenever a member leaves. The first validator to
+//! need the key writes a record to the first free name `keys/EPOCH-SLOT`, which retention then
+//! protects. Every validator encrypts with the key in the first record that a member has signed, so
+//! all validators derive the same files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
@@ -32,7 +33,7 @@ type Trusted = BTreeMap<Epoch, Vec<[u8; 32]>>;
 #[derive(Default)]
 struct Listed {
     files: BTreeMap<Place, FileId>,
-    /// Those that could not be downloaded this time.
+    /// The records that could not be downloaded during this listing.
     unread: BTreeSet<Place>,
 }
 
@@ -40,7 +41,8 @@ fn slots_of(epoch: Epoch) -> RangeInclusive<Place> {
     (epoch, 0)..=(epoch, u32::MAX)
 }
 
-/// Whether the records of `epoch`, which have the keys `passed`, lack its own key or an earlier one of `known`.
+/// Whether `epoch` needs another record: its own key is not in `known`, or its records omit a known
+/// key of an earlier epoch. `passed` holds the keys in the epoch's records.
 fn is_incomplete(epoch: Epoch, passed: &Trusted, known: &Trusted) -> bool {
     let lacks = |(of, keys): (&Epoch, &Vec<[u8; 32]>)| {
         let has = passed.get(of).map_or(&[][..], Vec::as_slice);
@@ -58,7 +60,8 @@ fn place_of(name: &str) -> Option<Place> {
     Some((Epoch(epoch.parse().ok()?), slot.parse().ok()?)).filter(|place| object(*place) == name)
 }
 
-/// The validators of each epoch that has begun here, with the last block of each epoch but the newest.
+/// The validators of each epoch in the local history, with the last block of every epoch except the
+/// newest.
 struct Epochs {
     members: Vec<Vec<PublicKey>>,
     ends: Vec<Sequence>,
@@ -73,6 +76,7 @@ impl Epochs {
             .into_iter()
             .filter(|end| end.is_last_of_its_epoch());
         let (ends, later): (_, Vec<_>) = ended.filter_map(|end| end.checkpoint.next).unzip();
+
         let first = genesis
             .validators
             .iter()
@@ -111,6 +115,7 @@ impl Keys<'_> {
                 )
                 .await?;
             after = page.last().map(|entry| entry.name.clone());
+
             for entry in page {
                 let (Some(place), file) = (place_of(entry.name.as_str()), entry.record.file) else {
                     continue;
@@ -126,6 +131,7 @@ impl Keys<'_> {
                 }
                 listed.files.insert(place, file);
             }
+
             if !more {
                 return Ok(listed);
             }
@@ -144,6 +150,7 @@ impl Keys<'_> {
             condition: Condition::Absent,
             ..PutOptions::default()
         };
+
         match within(self.store.put(&mut &*bytes, &options)).await {
             Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {
                 Ok(())
@@ -166,7 +173,9 @@ impl Keys<'_> {
             keys.ok_or(ArchiveError::NoKey(None))?,
         ))
         .await?;
-        // While keys are still to come, a file that none of the present ones opens may be a good one.
+
+        // While keys are still missing, a file that cannot be decrypted may be valid. Report the
+        // missing key, so that the file is not rejected permanently.
         let missing = (!self.records.has_history()).then_some(Epoch(0));
         if let Some(epoch) = missing.or(listed.unread.first().map(|(epoch, _)| *epoch)) {
             match within(download.range(0..1)?.next()).await {
@@ -192,6 +201,7 @@ impl Keys<'_> {
                 .get(file)
                 .filter(|record| record.epoch == *epoch);
             let record = record.filter(|record| epochs.members(*epoch).contains(&record.signer));
+
             // A member that is about to leave must not choose the key of a later epoch.
             for (of, secret) in record
                 .into_iter()
@@ -207,7 +217,8 @@ impl Keys<'_> {
         trusted
     }
 
-    /// Returns the key that seals a file whose last block is `height`, once the store has its record.
+    /// Returns the key that encrypts a file whose last block is `height`. First writes any key
+    /// records that the store lacks.
     pub(super) async fn sealing(
         &self,
         ledger: &Ledger,
@@ -215,6 +226,7 @@ impl Keys<'_> {
     ) -> Result<SealKeys, ArchiveError> {
         let epochs = Epochs::of(ledger)?;
         let mut listed = self.list().await?;
+
         // A restore of the store's metadata loses records, and files that can be salvaged still need them.
         for (file, epoch) in self.records.copies() {
             if !listed.files.values().any(|stored| *stored == file) {
@@ -223,6 +235,7 @@ impl Keys<'_> {
                 listed = self.list().await?;
             }
         }
+
         let wanted = Epoch(epochs.ends.partition_point(|end| *end < height) as u64);
         let own = self.records.own_key();
         let mut known = self.trusted(&listed.files, &epochs);
@@ -253,7 +266,9 @@ impl Keys<'_> {
                 known = self.trusted(&listed.files, &epochs);
             }
         }
-        // The other validators may seal with the key of a record that this one could not read.
+
+        // The other validators may use the key of a record that this validator could not read, so
+        // ignore the records after it.
         if let Some(unread) = listed.unread.range(slots_of(wanted)).next() {
             known = self.trusted(listed.files.range(..unread), &epochs);
         }
@@ -277,6 +292,7 @@ mod tests {
                     .chain([(Epoch(0), first.iter().map(|key| [*key; 32]).collect())]),
             )
         };
+
         assert!(is_incomplete(Epoch(1), &Trusted::new(), &keys(&[1], false)));
         let lacks = |passed| is_incomplete(Epoch(1), &keys(passed, true), &keys(&[1, 2], true));
         assert_eq!(

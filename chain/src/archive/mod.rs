@@ -163,6 +163,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         catalog,
         mut newer_certificates,
     } = settings;
+
     let buckets = loop {
         match Buckets::open(&store, &context.ledger).await {
             Ok(buckets) => break Arc::new(buckets),
@@ -172,6 +173,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         newer_certificates = oneshot::channel().0;
         tokio::time::sleep(PAUSE).await;
     };
+
     // The records of epochs before the first local block are already archived, because an epoch's record is
     // written before any later block.
     let first = context
@@ -184,6 +186,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         || context.ledger.state().head().epoch,
         |block| block.header.epoch,
     );
+
     let mut archiver = Archiver {
         context: context.clone(),
         clock,
@@ -205,6 +208,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         peers,
         epoch,
     };
+
     let buckets = &*buckets;
     let catalog = &*catalog;
     let sealed = Sealed {
@@ -215,6 +219,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         catalog,
         rule,
     };
+
     tokio::join!(
         Box::pin(archiver.run()),
         Box::pin(compare::compare(
@@ -237,18 +242,21 @@ impl Archiver {
                 .round()
                 .instrument(wmall_traces::task("archive", None, None))
                 .await;
+
             // Until the first comparison succeeds, its error is the reason why nothing is archived.
             if outcome.is_err() || self.context.status.has_compared() {
                 self.context
                     .status
                     .record_outcome(outcome.as_ref().err().map(ToString::to_string));
             }
+
             let pause = match outcome {
                 Ok(true) => Duration::ZERO,
                 Ok(false) => POLL,
                 Err(_) => PAUSE,
             };
             tokio::time::sleep(pause).await;
+
             // An idle chain has nothing to archive, but its tail is still checked.
             let is_tidy = self
                 .outdated
@@ -289,6 +297,7 @@ impl Archiver {
             let done = step(&mut draft, &ledger)?;
             Ok::<_, ArchiveError>((draft, done))
         });
+
         let (draft, done) = stepped.await.map_err(|_| ArchiveError::Ended)??;
         self.draft = Some(draft);
         Ok(done)
@@ -298,6 +307,7 @@ impl Archiver {
     async fn round(&mut self) -> Result<bool, ArchiveError> {
         let _frame = Frame::enter("round");
         self.buckets.check_rules().await?;
+
         // On timeout, the next round continues the removal. A failure must not hold up archiving.
         if let Ok(Err(error)) =
             tokio::time::timeout(TAIL_REMOVAL_TIMEOUT, self.remove_outdated()).await
@@ -309,6 +319,7 @@ impl Archiver {
             );
             self.outdated = None;
         }
+
         let stable = Sequence(self.context.ledger.heights().stable);
         // A channel's new members need the next epoch's keys even if it has no block yet.
         if self.context.turn(stable).is_some() {
@@ -316,6 +327,7 @@ impl Archiver {
                 .sealing_key(&self.context.ledger, stable.next())
                 .await?;
         }
+
         let rule = self.rule;
         let interval = self.context.ledger.config.checkpoint_interval;
         let extent = self
@@ -328,12 +340,14 @@ impl Archiver {
             self.context.status.record_segment(None);
             return self.join(block).await;
         }
+
         let Some(start) = self.draft.as_ref().map(|draft| draft.start().clone()) else {
             return Ok(false);
         };
         let first = start.first;
         self.context.status.record_segment(Some(start));
         self.check_tail(first).await?;
+
         if let Extent::Full(last) = extent {
             if !self.keep(Kind::Segment, last).await? {
                 return Ok(false);
@@ -341,9 +355,11 @@ impl Archiver {
             self.with_draft(|draft, _| draft.seal()).await?;
             return Ok(true);
         }
+
         if stable <= self.verified() || self.accept_peer_tail(stable).await? {
             return Ok(false);
         }
+
         let oldest = self
             .draft
             .as_ref()
@@ -400,6 +416,7 @@ impl Archiver {
                 certified,
             });
         }
+
         let since = *self.due_since.get_or_insert_with(Instant::now);
         let Some(Due {
             name,
@@ -409,6 +426,7 @@ impl Archiver {
         else {
             return Ok(false);
         };
+
         let found = self.buckets.find(&name).await?;
         let is_turn = || {
             self.context
@@ -418,12 +436,14 @@ impl Archiver {
         if found.is_none() && !is_turn() {
             return Ok(false);
         }
+
         if found.is_none() || kind == Kind::Segment {
             // Write the epoch records and the certificate first, so that they exist whenever the file does.
             // Every validator writes them for a sealed segment, so a writer that omits them does no harm.
             self.put_epochs().await?;
             put_proof(&self.context.ledger, &self.buckets, (kind, last), certified).await?;
         }
+
         let placed = match found {
             Some(placed) => placed,
             None => self.buckets.put(&name, &path).await?,
@@ -445,6 +465,7 @@ impl Archiver {
         {
             return Ok(());
         }
+
         // After a restore of the store, the longer file may be gone, leaving these tails as the only copy.
         let last = Sequence(before.0.saturating_sub(1));
         let is_there = self.buckets.has_beyond(Kind::Tail, before).await?
@@ -454,6 +475,7 @@ impl Archiver {
                 .remove(&[Kind::Tail, Kind::Checkpoint], before)
                 .await?;
         }
+
         self.outdated = None;
         Ok(())
     }
@@ -469,6 +491,7 @@ impl Archiver {
                 name.last.0.is_multiple_of(interval) || recent.contains(&name.last);
             Some(name.first) == first && is_at_checkpoint && !self.invalid.has(name)
         };
+
         let found = self
             .buckets
             .between(Kind::Tail, self.verified().next(), stable)?
@@ -480,12 +503,14 @@ impl Archiver {
         let Some(theirs) = found.pop() else {
             return Ok(false);
         };
+
         // Every cut uses the same local file, so the next one overwrites the pending file.
         self.due = None;
         if self.cut(Kind::Tail, theirs.name.last).await?.0 == theirs.name {
             // A tail that is gone or not durable must not delay this validator's own tail.
             return Ok(self.accept(&theirs).await.is_ok());
         }
+
         tracing::warn!(
             name: "a_file_in_the_archive_is_not_what_its_name_says",
             name = %theirs.name,
@@ -499,10 +524,12 @@ impl Archiver {
     async fn accept(&mut self, placed: &StoredFile) -> Result<(), ArchiveError> {
         let manifest = self.buckets.check(placed).await?;
         let name = placed.name;
+
         self.tail = Some(name).filter(|name| name.kind == Kind::Tail);
         if name.last >= self.archived || name.kind == Kind::Segment {
             self.context.status.set_gap(ArchivePart::Tail, None);
         }
+
         self.due = None;
         self.due_since = None;
         let before = if name.kind == Kind::Tail {
@@ -511,10 +538,12 @@ impl Archiver {
             name.last.next()
         };
         self.outdated = Some((before, Instant::now()));
+
         if name.last > self.archived {
             self.archived = name.last;
             (self.notify)(ArchiveEvent::Archived(name.last));
         }
+
         if name.kind == Kind::Segment {
             self.catalog.add(&name, &manifest)?;
             tracing::info!(

@@ -24,6 +24,7 @@ pub(crate) async fn follow(
         let at = Sequence(before.0);
         let why = format!("the archive has no valid record of the end of epoch {before}");
         let mut failed = ArchiveError::NotProven(why);
+
         let mut candidates = buckets.at(Kind::Epoch, at)?;
         while let Some(placed) = candidates.next().await? {
             match follow_end(&placed.name, buckets, client).await {
@@ -35,6 +36,7 @@ pub(crate) async fn follow(
                 Err(error) => failed = error,
             }
         }
+
         if client.newest() == before {
             return Err(failed);
         }
@@ -95,6 +97,7 @@ pub(crate) async fn put_proof(
     let Some(checkpoint) = stable.filter(|stable| stable.checkpoint.sequence >= last) else {
         return Ok(());
     };
+
     let path = ledger
         .blocks
         .prove(last.0, checkpoint.checkpoint.sequence)?;

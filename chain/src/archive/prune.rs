@@ -26,6 +26,7 @@ pub(super) fn weakness(protection: &Protection, written_ms: u64, now_ms: u64) ->
     let left_ms = written_ms
         .saturating_add(*retention_ms)
         .saturating_sub(now_ms);
+
     if !survives_node_loss {
         Some(format!(
             "the pool of bucket {bucket} does not survive the loss of a node"
@@ -54,12 +55,14 @@ impl Sealed<'_> {
         else {
             return Ok(true);
         };
+
         let indexed = self
             .index
             .as_ref()
             .map_or(needed, |index| Sequence(index.next()));
         let first = ledger.blocks.first();
         let limit = needed.min(newest).min(indexed);
+
         let segments = std::iter::successors(self.catalog.covering(first), |s| {
             self.catalog.covering(s.last.next())
         });
@@ -74,6 +77,7 @@ impl Sealed<'_> {
         else {
             return Ok(true);
         };
+
         for segment in &segments {
             let Some(placed) = self.buckets.find(segment).await? else {
                 return Ok(false);
@@ -85,9 +89,11 @@ impl Sealed<'_> {
             ) {
                 return Err(ArchiveError::NotProven(why));
             }
+
             self.buckets.check(&placed).await?;
             self.ensure_certificate(segment).await?;
         }
+
         let ledger = ledger.clone();
         let index = self.index.clone();
         let pruned = wmall_tasks::blocking(move || {
@@ -113,6 +119,7 @@ impl Sealed<'_> {
             .ok_or(ArchiveError::Block(last))?
             .header
             .hash();
+
         for placed in self
             .buckets
             .between(Kind::Checkpoint, last, last)?
@@ -133,6 +140,7 @@ impl Sealed<'_> {
                 return Ok(());
             }
         }
+
         put_proof(
             &self.context.ledger,
             self.buckets,
@@ -162,6 +170,7 @@ mod tests {
             };
             weakness(&protection, DAY, (1 + age_days) * DAY)
         };
+
         assert!(
             judge(false, RETAIN_FOREVER_MS, 0)
                 .unwrap()

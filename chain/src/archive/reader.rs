@@ -75,9 +75,11 @@ impl ArchiveReader {
         let Some(name) = self.catalog.covering(height) else {
             return Ok(None);
         };
+
         let buckets = self.buckets().await?;
         let room = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
         buckets.fetch(&name, path, (room, room)).await?;
+
         let file = File::open(path)?;
         std::fs::remove_file(path)?;
         Ok(Some(SegmentReader::open(
@@ -99,6 +101,7 @@ impl ArchiveReader {
             .await
             .map_err(|_| ArchiveError::Ended)?;
         let buckets = self.buckets().await?;
+
         if let Some(name) = self.catalog.covering(height) {
             match buckets.block(&name, height, &self.chain).await {
                 Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),
@@ -107,6 +110,7 @@ impl ArchiveReader {
                 _ => {}
             }
         }
+
         // Search tails too: a validator that started from a snapshot lacks blocks that are not in a sealed
         // segment yet.
         for kind in [Kind::Segment, Kind::Tail] {
@@ -126,6 +130,7 @@ impl ArchiveReader {
                 self.invalid().skip_if_invalid(&placed.name, why)?;
             }
         }
+
         Err(ArchiveError::NotProven(format!(
             "no file in the archive contains block {height}"
         )))

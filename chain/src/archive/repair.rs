@@ -51,6 +51,7 @@ impl Sealed<'_> {
         }
     }
 
+    /// Restores the blocks `first..=last`. `known` is the catalogued segment that had them, if any.
     async fn repair_blocks(
         &self,
         directory: &Path,
@@ -70,6 +71,7 @@ impl Sealed<'_> {
                 return self.store(&name, &path).await;
             }
         }
+
         let mut next = first;
         let mut replaced = known;
         while next <= last {
@@ -80,6 +82,7 @@ impl Sealed<'_> {
             replaced = replaced.filter(|known| *known != name);
             next = name.last.next();
         }
+
         Ok(replaced.map_or(Ok(()), |name| self.catalog.remove(&name))?)
     }
 
@@ -91,6 +94,7 @@ impl Sealed<'_> {
         if first < self.context.ledger.blocks.first() {
             return Err(ArchiveError::Block(first));
         }
+
         let before = Sequence(first.0 - 1);
         if before.0 == 0 {
             return Ok(SegmentStart::genesis(
@@ -98,6 +102,7 @@ impl Sealed<'_> {
                 genesis_time,
             ));
         }
+
         let header = self
             .reader
             .read_block(before)
@@ -137,6 +142,7 @@ impl Sealed<'_> {
             Ok((draft, last))
         });
         let (mut draft, last) = rebuilt.await.map_err(|_| ArchiveError::Ended)??;
+
         let first = draft.first();
         let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
         let (path, file) = wmall_tasks::blocking(move || draft.cut(last, key))

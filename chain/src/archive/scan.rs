@@ -83,6 +83,7 @@ impl Sealed<'_> {
         invalid: &mut NameSet,
     ) -> Result<Scanned, ArchiveError> {
         let mut missing = self.catalog_unknown(end, invalid).await?;
+
         let mut listed = BTreeSet::new();
         let mut oldest_written_ms = None::<u64>;
         let segments = self
@@ -98,6 +99,7 @@ impl Sealed<'_> {
             });
         segments.await?;
         let certified = self.heights_of(Kind::Checkpoint, end).await?;
+
         let mut next = Sequence(1);
         while let Some(name) = self.catalog.next_from(next).filter(|name| name.last <= end) {
             // A listing ends early if the store is flooded with names, so absence is confirmed by a lookup.
@@ -113,6 +115,7 @@ impl Sealed<'_> {
             }
             next = name.last.next();
         }
+
         missing.sort_by_key(Missing::first_block);
         missing.extend(self.missing_epoch_records().await?);
         Ok(Scanned {
@@ -129,6 +132,7 @@ impl Sealed<'_> {
         let recorded = self
             .heights_of(Kind::Epoch, Sequence(ends.len() as u64))
             .await?;
+
         let mut missing = Vec::new();
         for end in ends
             .iter()
@@ -167,7 +171,8 @@ impl Sealed<'_> {
             .is_some())
     }
 
-    /// Adds the store's segments to the catalog wherever it has none. Returns the ranges that remain uncovered.
+    /// Adds the store's segments to the catalog for the blocks that the catalog does not cover.
+    /// Returns the ranges that remain uncovered.
     async fn catalog_unknown(
         &self,
         end: Sequence,
@@ -183,6 +188,7 @@ impl Sealed<'_> {
             if self.catalog_one(next, end, invalid).await? {
                 continue;
             }
+
             let is_later = |name: &ArchiveName| name.first > next && !invalid.has(name);
             let listed = self
                 .buckets
@@ -198,6 +204,7 @@ impl Sealed<'_> {
                 .flatten()
                 .map(|name| name.first)
                 .fold(end.next(), Sequence::min);
+
             let last = Sequence(resumes.0 - 1);
             match missing.last_mut() {
                 // An invalid name in the middle of a gap must not split it.
@@ -233,9 +240,10 @@ impl Sealed<'_> {
             .between(Kind::Segment, next, until)?
             .newest(fits)
             .await?;
+
         for name in found.iter().rev().map(|placed| &placed.name) {
-            // Reading the whole archive would take days. A segment is read only if local blocks will be pruned
-            // on its account, or if several files claim the same blocks.
+            // Reading the whole archive would take days. A segment is read only if it covers local
+            // blocks, which will then be pruned, or if several files claim the same blocks.
             let must_read = found.len() > 1 || name.last >= self.context.ledger.blocks.first();
             match if must_read {
                 self.verify(name).await
@@ -263,6 +271,7 @@ impl Sealed<'_> {
         if self.buckets.start_of(name, &chain).await?.first != name.first {
             return Err(wrong());
         }
+
         let max_bytes =
             max_segment_bytes(&self.rule, self.context.ledger.config.checkpoint_interval);
         let read = move |from| last_header(from, &chain);
@@ -270,6 +279,7 @@ impl Sealed<'_> {
             .buckets
             .fetch_and_read(name, "/dev/null".as_ref(), (max_bytes, max_bytes), read)
             .await?;
+
         if last.sequence == name.last && blocks.is_hash_of(name.last, &last.hash())? {
             Ok(())
         } else {

@@ -1,7 +1,8 @@
-//! The files that stand for a snapshot in the archive.
+//! The files that make up a snapshot in the archive.
 //!
-//! An index names its parts by the ids of their content, as peers serve them. A channel stores them encrypted, under other
-//! ids, so its archived index is followed by a table from the first kind of id to the second.
+//! A snapshot's index lists its parts by the ids of their plaintext, which is what peers serve. A
+//! channel stores the parts encrypted, so its archived index is followed by a table that maps each
+//! plaintext id to the id of the encrypted file.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,7 +21,7 @@ use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::LocalSnapshot;
 
 pub(super) struct SnapshotFiles {
-    /// One name for each of [`LocalSnapshot::files`], and then that of the index.
+    /// One name for each of [`LocalSnapshot::files`], followed by the name of the index.
     pub(super) names: Vec<ArchiveName>,
     /// The index as it is stored.
     pub(super) index: Vec<u8>,
@@ -64,6 +65,7 @@ impl SnapshotFiles {
             .await?;
         }
         files.push(file_id(&index[..])?);
+
         let kinds = snapshot
             .index
             .parts
@@ -96,6 +98,7 @@ pub(super) async fn put_file(
     let Some(key) = key else {
         return buckets.put(name, &path).await.map(drop);
     };
+
     let sealed = ledger.directory.join("snapshot-part.sealed");
     let out = sealed.clone();
     let written = blocking(move || {
@@ -104,16 +107,18 @@ pub(super) async fn put_file(
             &mut File::create(out)?,
         )
     });
+
     let put = match written.await {
         Ok(_) => buckets.put(name, &sealed).await.map(drop),
         Err(error) => Err(error),
     };
-    // The next upload overwrites a file that stays behind.
+    // If the removal fails, the next upload overwrites the file.
     let _ = tokio::fs::remove_file(&sealed).await;
     put
 }
 
-/// Reads an archived index. Also returns the stored ids of its files, where they differ.
+/// Reads an archived index. Also returns the map from plaintext ids to encrypted ids, which is
+/// empty unless the chain is a channel.
 pub(crate) async fn read_index(
     ledger: &Ledger,
     buckets: &Buckets,

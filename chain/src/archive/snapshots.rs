@@ -34,6 +34,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
     let mut done = Sequence(0);
     let mut check_at = Instant::now() + CHECK;
     let mut archived = Vec::new();
+
     let buckets = loop {
         match Buckets::open(&store, &context.ledger).await {
             Ok(buckets) => break buckets,
@@ -41,6 +42,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
     };
+
     loop {
         while let Some(newest) = snapshots
             .newest()
@@ -67,10 +69,12 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
                 }
             }
         }
+
         let _ = tokio::time::timeout_at(check_at.into(), heights.changed()).await;
         if Instant::now() < check_at {
             continue;
         }
+
         if snapshots.at(done).is_some()
             && context.turn(done).is_some()
             && is_missing(&buckets, done, &archived)
@@ -87,6 +91,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             );
             done = Sequence(0);
         }
+
         check_at = Instant::now() + buckets.interval(CHECK);
     }
 }
@@ -104,6 +109,7 @@ async fn is_missing(
             .each(|placed| _ = missing.remove(&placed.name))
             .await?;
     }
+
     Ok(!missing.is_empty()
         || buckets
             .between(Kind::Checkpoint, height, height)?
@@ -125,9 +131,11 @@ async fn keep(
     let key = buckets.sealing_key(&context.ledger, sequence).await?;
     let SnapshotFiles { names: all, index } =
         SnapshotFiles::of(&context.ledger, snapshot, key.clone()).await?;
+
     let Some(there) = wait_for_turn(context, buckets, (sequence, &all)).await? else {
         return Ok(all);
     };
+
     for (part, local) in all.iter().zip(snapshot.files()).skip(there) {
         if buckets.find(part).await?.is_none() {
             put_file(
@@ -139,6 +147,7 @@ async fn keep(
             .await?;
         }
     }
+
     // Every validator writes the proofs, so a writer that omits them does no harm.
     put_proofs(&context.ledger, buckets, snapshot).await?;
     if there < all.len() {
@@ -152,6 +161,7 @@ async fn keep(
             "archived a state snapshot"
         );
     }
+
     // Decide what is old from the local snapshots, because names in the archive may be forged.
     let Some(oldest) = snapshots.oldest() else {
         return Ok(all);
@@ -194,6 +204,7 @@ async fn wait_for_turn(
             there = there + 1;
             since = Instant::now();
         }
+
         let delay = context.turn(sequence);
         if there == files.len() || delay.is_some_and(|delay| since.elapsed() >= delay) {
             return Ok(delay.map(|_| there));

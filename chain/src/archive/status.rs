@@ -157,6 +157,7 @@ mod tests {
             !status.may_write_archive(10),
             "the archive has not been compared yet"
         );
+
         status.record_comparison(Some(Sequence(50)));
         assert_eq!(
             [40, 50].map(|stable| status.may_write_archive(stable)),
@@ -173,11 +174,14 @@ mod tests {
                 description: "x".into(),
             })
         };
+
         status.set_gap(ArchivePart::Snapshot, gap(None));
         assert_eq!(status.limit_persisted(70), 70);
+
         status.set_gap(ArchivePart::Tail, gap(Some(61)));
         status.set_gap(ArchivePart::Sealed, gap(Some(21)));
         assert_eq!(status.limit_persisted(70), 20);
+
         status.set_gap(ArchivePart::Sealed, None);
         assert_eq!(status.limit_persisted(70), 60);
     }

@@ -17,6 +17,7 @@ impl Archiver {
         if Instant::now() < self.check_tail_at {
             return Ok(());
         }
+
         if let Some(tail) = self.tail {
             let has_proof = self
                 .buckets
@@ -36,6 +37,7 @@ impl Archiver {
                 .await?;
             }
         }
+
         let is_missing =
             self.tail.is_none() && self.archived >= first && !self.is_covered(first).await?;
         let description = format!("blocks {first} to {}", self.archived);
@@ -44,6 +46,7 @@ impl Archiver {
             description,
         });
         self.context.status.set_gap(ArchivePart::Tail, gap);
+
         self.check_tail_at = Instant::now() + self.buckets.interval(CHECK_TAIL);
         Ok(())
     }

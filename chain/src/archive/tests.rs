@@ -1,4 +1,4 @@
-//! Tests of validators that differ: in the signature that they hold for a batch, or in their state.
+//! Tests of validators that hold different signatures for one batch, or whose states have diverged.
 
 use curve25519_dalek::scalar::clamp_integer;
 use curve25519_dalek::{EdwardsPoint, Scalar};
@@ -26,6 +26,7 @@ fn sign_again(chain: &Chain, batch: &Batch, nonce: u64) -> Batch {
     let secret = Scalar::from_bytes_mod_order(clamp_integer(
         Sha512::digest(seed.0)[..32].try_into().unwrap(),
     ));
+
     let point = EdwardsPoint::mul_base(&nonce.into()).compress().0;
     let signed = Batch::signing_bytes(&chain.genesis.id(), &batch.digest());
     let hash = Sha512::digest([&point[..], &batch.origin, &signed].concat());
@@ -45,6 +46,7 @@ fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
         &parts.ledger.blocks,
     )
     .unwrap();
+
     draft
         .extend(
             &parts.ledger.blocks,
@@ -74,6 +76,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
         Arc::default(),
     )
     .unwrap();
+
     let payload = join_batch(&[decode(&chain.record(0).0).unwrap()]);
     let batch = Batch::sign(&chain.genesis.id(), key.public(), payload, &key.signer());
     // Each validator runs alone while it receives its copy, so it cannot get another validator's copy.
@@ -82,6 +85,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
         let parts = chain.start_open(i).await;
         let to = key_of(&chain, i).public();
         origin.keep(&[(to, vec![chain.configs[i].raw.listen.to_string()])]);
+
         own.batches.store(batch.digest(), copy.clone(), drop);
         wait_until("the origin has it", || {
             stored(&own, batch.digest()).as_ref() == Some(copy)
@@ -92,9 +96,11 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
             parts.batches.has(&batch.digest())
         })
         .await;
+
         drop(parts);
         chain.stop(i).await;
     }
+
     let all = [
         chain.start_open(0).await,
         chain.start_open(1).await,
@@ -105,6 +111,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
             .map(|parts| stored(parts, batch.digest()).unwrap()),
         copies
     );
+
     // The batch has used nonce 0.
     chain.put(0, 1..2).await;
     let last = all[0].ledger.heights().stable;
@@ -113,6 +120,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
             .all(|parts| parts.ledger.heights().stable >= last)
     })
     .await;
+
     let segments = all.map(|parts| segment(&chain, &parts, Sequence(last)));
     assert!(
         segments[0]
@@ -120,6 +128,7 @@ async fn an_origin_that_signs_a_batch_twice_leaves_segments_equal() {
             .any(|bytes| bytes == batch.payload)
     );
     assert!(segments.iter().all(|segment| *segment == segments[0]));
+
     for i in 0..3 {
         chain.stop(i).await;
     }
@@ -136,16 +145,20 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
             s.state == "active" && s.connected == 4
         })
         .await;
+
     assert_eq!(
         parts.archive_context().turn(Sequence(1)),
         None,
         "the archive has not been compared yet"
     );
+
     parts.archive.record_comparison(None);
     assert!(parts.archive_context().turn(Sequence(1)).is_some());
+
     chain.put(0, 0..1).await;
     chain.wait(3, "it knows", |s| s.state == "diverged").await;
     assert_eq!(parts.archive_context().turn(Sequence(1)), None);
+
     let client = chain.client(3).await;
     let anybody = Hex([1; 32]);
     for refused in [
@@ -163,10 +176,12 @@ async fn a_diverged_validator_serves_no_state_archives_nothing_and_says_so() {
             "{refused}"
         );
     }
+
     assert_eq!(
         client.submit(vec![chain.record(1)]).await.unwrap()[0].code,
         Some(RefusalCode::Unavailable)
     );
+
     chain.put(0, 1..2).await;
     for i in 0..4 {
         chain.stop(i).await;

@@ -48,6 +48,7 @@ pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
         scanned_to,
         prune_error,
     };
+
     while sealed.context.ledger.fork().is_none() {
         if let Err(error) = upkeep.tick().await {
             // The archiver reports a store that is unreachable.
@@ -70,6 +71,7 @@ fn gap_of(missing: &[Missing]) -> Option<Gap> {
     } else {
         String::new()
     };
+
     Some(Gap {
         first_block: Some(first_block),
         description: format!("{}{more}", named.join(", ")),
@@ -92,6 +94,7 @@ impl Upkeep<'_> {
         else {
             return Ok(());
         };
+
         let protection = buckets.protection().await?;
         let is_restored = !context
             .status
@@ -102,6 +105,7 @@ impl Upkeep<'_> {
             catalog.covering(*next).map(|segment| segment.last.next())
         });
         let has_skipped = !unscanned.any(|next| next > end);
+
         if is_restored {
             self.backoff = TICK;
         }
@@ -110,11 +114,13 @@ impl Upkeep<'_> {
             context.status.record_scan(protection.map_version);
             self.repair(end, &missing).await?;
         }
+
         let now = wmall_runtime::clock::now_ms();
         let weak = weakness(&protection, self.oldest_written_ms.unwrap_or(now), now);
         context
             .status
             .set_weakness(weak.clone().or_else(|| self.prune_error.clone()));
+
         if weak.is_none() && context.ledger.fork().is_none() {
             let pruned = self.sealed.prune(&protection).await;
             self.prune_error = pruned
@@ -137,6 +143,7 @@ impl Upkeep<'_> {
             .set_gap(ArchivePart::Sealed, gap_of(&scanned.missing));
         self.oldest_written_ms = scanned.oldest_written_ms;
         self.scanned_to = end;
+
         if scanned.missing.is_empty() {
             self.next_scan = Instant::now() + SCAN_INTERVAL;
             self.backoff = TICK;
@@ -147,7 +154,7 @@ impl Upkeep<'_> {
         Ok(scanned.missing)
     }
 
-    /// Repairs what it can when this validator's turn has come, then scans again.
+    /// Waits for this validator's turn, tries to repair each missing item, then scans again.
     async fn repair(&mut self, end: Sequence, missing: &[Missing]) -> Result<(), ArchiveError> {
         let Some(delay) = missing
             .first()
@@ -156,6 +163,7 @@ impl Upkeep<'_> {
             return Ok(());
         };
         tokio::time::sleep(delay).await;
+
         // Validators with an earlier turn may have repaired everything.
         for item in self.sealed.scan(end, &mut self.invalid).await?.missing {
             if let Err(error) = self.sealed.repair(item, self.genesis_time).await {

@@ -42,6 +42,7 @@ impl Engine {
     ) -> Result<Option<Vec<CertifiedCheckpoint>>, RunError> {
         self.update_links()?;
         self.show();
+
         let newer = tokio::select! {
             newer = &mut events.newer_certificates => Some(newer.unwrap_or_default()),
             () = shutdown.requested() => None,
@@ -60,9 +61,11 @@ impl Engine {
         else {
             return;
         };
+
         tracing::info!(%height, "the archive has a newer certified checkpoint; catching up before voting");
         self.parts.status.set_adopting(Some(height));
-        // A restored log may hold a nonce that has already been used to rejoin, so it gets a new one.
+        // A restored log may hold a nonce that has already been used to rejoin, so always draw a
+        // new nonce.
         if self.is_log_stale(newer) {
             self.forget_votes();
         }
@@ -127,6 +130,7 @@ impl Engine {
             fork,
             "the chain has forked; this validator has stopped (docs/runbook.md, CHAIN_FORKED)"
         );
+
         self.tasks.abort_all();
         self.show();
         tokio::select! {
@@ -150,6 +154,7 @@ impl Engine {
         let Some(recovery) = recovery.clone() else {
             return;
         };
+
         let syncer = syncer.clone();
         let archive = archive.clone();
         let own = own.clone();
@@ -159,6 +164,7 @@ impl Engine {
             let is_new = || ledger.state().head().sequence.0 == 0;
             let mut heights = ledger.subscribe();
             let mut is_due = is_new() || status.adopting().is_some();
+
             loop {
                 if is_due && is_new() {
                     match recovery.begin(&syncer).await {
@@ -170,6 +176,7 @@ impl Engine {
                         }
                     }
                 }
+
                 let stable = heights.borrow().stable;
                 if is_due {
                     match recovery.newest_checkpoint(ledger).await {
@@ -182,6 +189,7 @@ impl Engine {
                         }
                     }
                 }
+
                 // One search covers one epoch, so adoption continues as soon as a checkpoint is reached.
                 let reached =
                     heights.wait_for(|now| now.stable > stable && status.adopting().is_some());
@@ -203,6 +211,7 @@ pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunE
     else {
         return Ok(());
     };
+
     let mut records = Vec::new();
     let mut last = votes.durable().set.epoch();
     for end in state.ends()? {
@@ -213,6 +222,7 @@ pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunE
         if next != last.0 + 1 || next > stable.checkpoint.epoch.0 {
             continue;
         }
+
         let set = ValidatorSet::new(Epoch(next), keys).map_err(wmall_ledger::BadGenesis::from);
         let set = set.map_err(wmall_chain_api::GenesisError::from)?;
         last = Epoch(next);
@@ -223,11 +233,13 @@ pub(crate) fn adopt(votes: &mut VoteLog, state: &LedgerState) -> Result<(), RunE
             rejoins: false,
         });
     }
+
     if last != stable.checkpoint.epoch {
         let why = "the state lacks the last checkpoint of an epoch; run `wmall validator init --rejoin` to \
              recover";
         return Err(RunError::Folders(why.into()));
     }
+
     records.push(Record::Stable(stable.certificate.clone()));
     votes.append_and_wait(&records)
 }

@@ -1,10 +1,11 @@
 //! Limits on the number of batches in a block and on the size of a batch, across parameter changes by the
 //! council.
 //!
-//! The product of the two limits bounds the size of a block, which must fit in the block log. A primary uses
-//! the old parameters until it has executed the first block of the new epoch, and batches built under them
-//! are still in flight. Old and new limits therefore coexist for a while, and large batches under one must
-//! never end up in a proposal with the many batches that the other allows.
+//! The product of the two limits bounds the size of a block, which must fit in the block log. A
+//! primary uses the old parameters until it has executed the first block of the new epoch, and
+//! batches built under those parameters are still in flight. Old and new limits therefore coexist
+//! for a while, and a proposal must never combine the larger batch size with the larger batch
+//! count.
 
 use wmall_ledger::{MAX_BLOCK_BYTES, MAX_TRANSACTION};
 use wmall_rbft::{Durable, Epoch, Sequence};
@@ -17,8 +18,8 @@ pub(super) struct BatchBounds {
     present: usize,
     /// Previous maximums, oldest first, each with the first block to which it no longer applied.
     former: Vec<(Sequence, usize)>,
-    /// The block after which the epoch started, if that was before this process started. The earlier limit is
-    /// then unknown.
+    /// The last block before the current epoch, if the epoch started before this process did. The
+    /// earlier limit is then unknown.
     unseen: Option<Sequence>,
     /// Size of the consensus window: how many blocks a proposal may be ahead of the stable checkpoint.
     window: u64,

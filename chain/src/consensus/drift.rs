@@ -9,14 +9,15 @@ use wmall_rbft::Time;
 
 /// Number of recent proposals that the estimate is based on.
 const SAMPLES: usize = 8;
-/// Fewer late proposals may have been delayed together, by a broken link.
+/// Minimum number of samples before the local clock counts as ahead. With fewer, one broken link
+/// may have delayed them all.
 const MIN_SAMPLES: usize = 3;
 
 /// Recent samples of local time minus proposal time, in milliseconds.
 #[derive(Default)]
 pub(super) struct Drift {
     samples: VecDeque<i64>,
-    /// The timestamp of the last proposal. A retransmission is no new sample.
+    /// The timestamp of the last proposal, so that a retransmission is not sampled again.
     last: Option<Time>,
 }
 
@@ -26,6 +27,7 @@ impl Drift {
         if self.last.replace(proposed) == Some(proposed) {
             return;
         }
+
         if self.samples.len() == SAMPLES {
             self.samples.pop_front();
         }
@@ -61,8 +63,10 @@ mod tests {
         drift.hear(Time(1000), Time(1002));
         (1..SAMPLES as u64).for_each(|n| drift.hear(Time(1000 + n), Time(9000 + n)));
         assert_eq!(drift.ahead_ms(), 2);
+
         drift.hear(Time(1000), Time(9000));
         assert_eq!(drift.ahead_ms(), 8000);
+
         drift.hear(Time(u64::MAX), Time(9000));
         assert_eq!(drift.ahead_ms(), i64::MIN, "a primary may claim any time");
     }

@@ -23,8 +23,9 @@ use crate::sync::Distance;
 
 /// Validity period of this validator's system transactions, in milliseconds.
 const DUTY_VALIDITY_MS: u64 = 60_000;
-/// Intervals between two checks for an open roll call, and between two answers to it, in milliseconds.
+/// Interval between checks for an open roll call, in milliseconds.
 const ROLL_CALL_POLL_MS: u64 = 1000;
+/// Interval between attempts to answer a roll call, in milliseconds.
 const ROLL_CALL_RETRY_MS: u64 = 4000;
 /// Nonce lane of this validator's system transactions.
 const DUTY_LANE: u8 = 15;
@@ -76,6 +77,7 @@ impl Engine {
                     epoch = %set.epoch(), validators = set.size(),
                     "started a new epoch"
                 );
+
                 self.parts.metrics.seats(set.size());
                 let mut sets = (*self.parts.peers.rules().sets()).clone();
                 sets.insert(set);
@@ -98,18 +100,21 @@ impl Engine {
         ) {
             self.parts.peers.send(to, &Outgoing::from(&second));
         }
+
         // Followers learn the height of the chain from checkpoint messages.
         if matches!((to, message), (To::All, Message::Checkpoint { .. })) {
             self.parts.peers.send_to_followers(&outgoing);
         }
     }
 
+    /// Sends a stored batch. A send to a single peer is subject to that peer's quota.
     fn send_batch(&mut self, to: To, digest: Digest) {
         let EngineParts { peers, batches, .. } = &self.parts;
         let To::One(key) = to else {
             peers.send_batch(to, digest);
             return;
         };
+
         let seat = self.replica.set().seat_of(&key);
         let now = Instant::now();
         if self.quotas.allows(seat, now) {
@@ -145,6 +150,7 @@ impl Engine {
             self.to_sync = Some(certificate);
             return;
         }
+
         self.syncing = Some(wanted);
         let least = if self.is_left_alone {
             Distance::Any
@@ -152,6 +158,7 @@ impl Engine {
             least
         };
         tracing::info!(checkpoint = %wanted, "fetching blocks");
+
         let EngineParts {
             syncer,
             own,
@@ -171,8 +178,8 @@ impl Engine {
             .spawn_boxed(fetching.instrument(wmall_traces::task("recovery", None, None)));
     }
 
-    /// Restarts consensus from a fetched state, if that is ahead of it. The state may be of a later epoch,
-    /// whose validators this replica does not know yet.
+    /// Restarts consensus from a fetched state, if the state is ahead of the replica. The state may
+    /// be from a later epoch, whose validators this replica does not know yet.
     pub(super) fn restart_from_fetched_state(&mut self) -> Result<(), RunError> {
         let EngineParts {
             ledger,
@@ -184,11 +191,13 @@ impl Engine {
         if ledger.restored() <= self.replica.executed() || !ledger.state().is_certified() {
             return Ok(());
         }
+
         let (parameters, epoch) = {
             let state = ledger.state();
             adopt(votes, &state)?;
             (Reader(&*state).parameters()?, state.head().epoch)
         };
+
         let durable = votes.durable().clone();
         peers.rules().set_sets(durable.sets.clone());
         self.bounds = BatchBounds::new(
@@ -203,6 +212,7 @@ impl Engine {
             height = %self.replica.executed(), %epoch,
             "restarted consensus from a fetched state"
         );
+
         self.outbox = Outbox::default();
         self.begun = Instant::now();
         self.parameters_of = epoch;
@@ -214,11 +224,13 @@ impl Engine {
         self.stable.clear();
         self.early.clear();
         self.fetched.clear();
+
         // The new replica does not know the batches that are still being written, so requeue their
         // transactions.
         self.parts
             .mempool
             .put_back(std::mem::take(&mut self.submitted).into_values().flatten());
+
         self.forget_nonces();
         self.allow_batches()?;
         self.start()?;
@@ -236,6 +248,7 @@ impl Engine {
             key,
             ..
         } = &self.parts;
+
         let lane = (key.account(), DUTY_LANE);
         let next = ledger.next_nonce(&lane)?;
         // Use the later time: the chain's time lags while it is idle, and is ahead after clocks were set
@@ -247,6 +260,7 @@ impl Engine {
             lane: DUTY_LANE,
             ..unsigned
         });
+
         let expected = {
             let state = ledger.state();
             let place = (state.head().sequence.next(), now);
@@ -256,6 +270,7 @@ impl Engine {
         if !expected.is_ok_and(|receipt| receipt.code == 0) {
             return Ok(());
         }
+
         mempool.add_duty(transaction, next);
         Ok(())
     }
@@ -267,6 +282,7 @@ impl Engine {
         let state = self.parts.ledger.state();
         let epoch = self.replica.epoch();
         let is_old = |evidence: &Evidence| evidence.first.vote.epoch.0 + REMEMBERED < epoch.0;
+
         let mut open = Vec::new();
         for evidence in std::mem::take(&mut self.evidence) {
             if !is_old(&evidence) && !duties::is_noted(&*state, &evidence)? {
@@ -275,14 +291,17 @@ impl Engine {
         }
         drop(state);
         self.evidence = open;
+
         self.evidence
             .iter()
             .try_for_each(|e| self.submit_duty(duties::Act::Evidence(e.encode()).body()))
     }
 
-    /// Answers the open roll call, and again after a pause while the chain has not recorded the answer.
+    /// Answers the open roll call, and schedules a retry in case the chain does not record the
+    /// answer.
     pub(super) fn answer_roll_call(&mut self, now: Time) -> Result<(), RunError> {
         self.roll_call_at = now.plus(ROLL_CALL_POLL_MS);
+
         let EngineParts {
             ledger,
             status,
@@ -296,6 +315,7 @@ impl Engine {
         else {
             return Ok(());
         };
+
         let links = [peers.connected(), peers.connected_followers()].concat();
         connected.retain(|key| links.contains(key));
         self.roll_call_at = now.plus(ROLL_CALL_RETRY_MS);
@@ -317,6 +337,7 @@ impl Engine {
             advertise,
             ..
         } = &self.parts;
+
         let known = Reader(&*ledger.state()).address(&key.public())?;
         match advertise {
             Some(address) if status.has_seat() && known.as_ref() != Some(address) => {
@@ -338,6 +359,7 @@ impl Engine {
             addresses.dedup();
             members.push((*key, addresses));
         }
+
         self.parts.peers.keep(&members);
         Ok(())
     }
@@ -354,6 +376,7 @@ impl Engine {
             "active" if replica.is_waiting_for_the_archive() => "waiting",
             doing => doing,
         };
+
         self.parts.status.publish(ConsensusReport {
             view: replica.view().0,
             epoch: replica.epoch().0,

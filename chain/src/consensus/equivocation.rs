@@ -6,7 +6,7 @@ use wmall_rbft::{ChainId, Digest, Message, Signer, Vote};
 
 static EQUIVOCATES: AtomicBool = AtomicBool::new(false);
 
-/// Makes this process follow each of its commit votes with one for another block.
+/// Makes this process follow each of its commit votes with a conflicting vote for another block.
 pub fn begin_equivocating() {
     EQUIVOCATES.store(true, Ordering::Relaxed);
 }

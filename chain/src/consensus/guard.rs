@@ -27,6 +27,7 @@ pub(crate) fn find_unlogged_vote(
         .set
         .seat_of(key)
         .filter(|_| durable.amnesia.is_none())?;
+
     let guard = Guard { durable, own };
     let vote = match message {
         Message::Pqc(entries) => entries.iter().find_map(|entry| {
@@ -82,6 +83,7 @@ pub(crate) fn proves_log_stale(
         && durable.committed.get(&checkpoint.sequence).is_none()
 }
 
+/// Checks this validator's signatures in received messages against its vote log.
 struct Guard<'a> {
     durable: &'a Durable,
     own: Seat,
@@ -120,6 +122,7 @@ impl Guard<'_> {
         if vote.epoch != set.epoch() || vote.sequence <= self.durable.low() {
             return true;
         }
+
         let last = match vote.kind {
             VoteKind::Prepare => accepted.get(&vote.sequence).map(|(_, vote)| vote),
             VoteKind::Commit => prepared.get(&vote.sequence).map(|(_, vote)| vote),
@@ -144,6 +147,7 @@ mod tests {
         let set = ValidatorSet::new(Epoch(0), keys.iter().map(KeyFile::public).collect()).unwrap();
         let durable = Durable::new(set.clone());
         let chain = ChainId(Digest([1; 32]));
+
         let commit = |who: usize, epoch: u64, sequence: u64| {
             let epoch = Epoch(epoch);
             let digest = Digest([2; 32]);
@@ -158,6 +162,7 @@ mod tests {
             let seat = set.seat_of(&keys[who].public()).unwrap();
             Message::Commit(vote.sign(&chain, seat, &keys[who].signer()))
         };
+
         let found = |durable: &Durable, message: &Message| match find_unlogged_vote(
             durable,
             &keys[0].public(),
@@ -166,6 +171,7 @@ mod tests {
             Some(Foreign::Vote(vote)) => Some(vote.sequence),
             other => other.map(|_| Sequence(0)),
         };
+
         assert_eq!(found(&durable, &commit(0, 0, 3)), Some(Sequence(3)));
         assert_eq!(
             found(&durable, &commit(1, 0, 3)),
@@ -182,6 +188,7 @@ mod tests {
             None,
             "it is final, and can't be contradicted"
         );
+
         let change = |who: usize, view: u64| {
             let seat = set.seat_of(&keys[who].public()).unwrap();
             let signature = [0; 64];
@@ -203,6 +210,7 @@ mod tests {
             "the log says that it may vote in view 0"
         );
         assert_eq!((change(0, 0), change(1, 2)), (None, None));
+
         let silent = Durable {
             amnesia: Some(wmall_rbft::Nonce(1)),
             ..durable

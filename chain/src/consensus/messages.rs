@@ -30,11 +30,13 @@ impl Engine {
                     self.drift
                         .hear(Time(proposal.time_ms), self.parts.clock.now());
                 }
+
                 match verified.message() {
                     Message::Commit(vote) => self.parts.metrics.count_commit_vote(vote.seat),
                     Message::Stored(batches) => self.parts.peers.withdraw(verified.from(), batches),
                     _ => {}
                 }
+
                 let key = self.parts.key.public();
                 if let Some(promise) =
                     find_unlogged_vote(self.parts.votes.durable(), &key, verified.message())
@@ -44,6 +46,7 @@ impl Engine {
                          older copy, or another process is using its key"
                     )));
                 }
+
                 self.step(Input::Message(*verified));
             }
             PeerEvent::FutureEpoch(from) => self.step(Input::FutureEpoch(from)),
@@ -68,6 +71,7 @@ impl Engine {
         self.twins
             .retain(|_, (_, last)| now.duration_since(*last) < TWIN_REPORT_EXPIRY);
         self.twins.entry(peer).or_insert((now, now)).1 = now;
+
         let lasting = self
             .twins
             .values()

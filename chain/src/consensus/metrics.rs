@@ -23,9 +23,9 @@ pub(crate) struct EngineMetrics {
     skipped: IntCounterVec,
     phases: HistogramVec,
     last_turn: Option<(u64, ViewCause)>,
-    /// Commit time of each block that is not executed yet. `executed` has the execution time of each block
-    /// that is not final yet. The consensus window bounds both.
+    /// Commit time of each block that is not executed yet. Bounded by the consensus window.
     committed: BTreeMap<Sequence, Instant>,
+    /// Execution time of each block that is not final yet. Bounded by the consensus window.
     executed: BTreeMap<Sequence, Instant>,
 }
 
@@ -146,6 +146,7 @@ mod tests {
     fn each_phase_of_a_block_is_timed_once_and_nothing_is_kept() {
         let registry = Metrics::default();
         let mut metrics = EngineMetrics::new(&registry).unwrap();
+
         let handed_over = Instant::now();
         metrics.commit(Sequence(1), [handed_over]);
         metrics.commit(Sequence(2), [handed_over]);
@@ -159,8 +160,10 @@ mod tests {
                 .get_sample_count()
         };
         assert_eq!([ORDER, EXECUTE, FINALIZE].map(count), [2, 2, 1]);
+
         metrics.finalize(Sequence(3));
         assert_eq!((metrics.committed.len(), metrics.executed.len()), (0, 0));
+
         let turn = Some((3, ViewCause::Late));
         [turn, turn, None, turn]
             .into_iter()

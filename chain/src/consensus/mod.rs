@@ -125,10 +125,12 @@ pub(crate) struct Engine {
     begun: Instant,
     /// Records that have not been appended to the vote log yet.
     records: Vec<Record>,
-    /// Number of records appended to the vote log since `begun`. `durable` counts those that are synced.
+    /// Number of records appended to the vote log since the replica was created.
     written: u64,
+    /// Number of those records that are synced.
     durable: u64,
-    /// Stable checkpoints that are not durable yet, each with the value that `durable` must reach.
+    /// Stable checkpoints that are not durable yet, each with the number of synced records that
+    /// makes it durable.
     stable: VecDeque<(u64, Certificate)>,
     pending: Pending,
     /// Batches of this validator that consensus has not stored yet.
@@ -221,21 +223,25 @@ impl Engine {
         let Some(newer) = self.await_comparison(&mut events, &shutdown).await? else {
             return Ok(());
         };
+
         if self.parts.ledger.fork().is_none() {
             self.start()?;
             self.adopt_at_start(&newer);
             self.spawn_archive_follower();
         }
+
         loop {
             wmall_runtime::supervisor::alive();
             if self.parts.ledger.fork().is_some() {
                 self.halt_for_fork(&shutdown).await;
                 return Ok(());
             }
+
             self.end_adoption();
             while self.tasks.try_join_next().is_some() {}
             self.flush()?;
             self.show();
+
             let mempool = self.parts.mempool.clone();
             let wait = self.until_tick();
             let gather_from = self.gather_from;
@@ -250,6 +256,7 @@ impl Engine {
                     mempool.ready().await;
                 }
             };
+
             tokio::select! {
                 biased;
                 () = shutdown.requested() => return Ok(()),
@@ -265,6 +272,7 @@ impl Engine {
                 Some(event) = events.heard.followers.recv() => self.heard(event)?,
                 else => return Err(RunError::Ended("a component of the validator")),
             }
+
             // Handle the queued events too, so that one sync of the vote log covers them all.
             for _ in 0..MAX_EVENTS_PER_SYNC {
                 if let Ok(event) = events.own.try_recv() {
@@ -285,6 +293,7 @@ impl Engine {
         if self.replica.next_deadline().is_some_and(|at| at <= now) {
             self.step(Input::Tick);
         }
+
         if self.storing < MAX_STORING_BYTES
             && let Ok(event) = events.heard.batches.try_recv()
         {
@@ -293,11 +302,13 @@ impl Engine {
         if let Ok(event) = events.heard.followers.try_recv() {
             self.heard(event)?;
         }
+
         let may_gather =
             self.under_way.len() < MAX_BATCHES_IN_FLIGHT && self.parts.mempool.has_ready();
         if may_gather && Instant::now() >= self.gather_from + BATCH_DELAY {
             self.submit();
         }
+
         if now >= self.expire_at {
             self.expire_at = now.plus(EXPIRE_EVERY_MS);
             self.parts.mempool.retry_relayed();
@@ -310,12 +321,14 @@ impl Engine {
             self.update_links()?;
             self.publish_address()?;
         }
+
         if now >= self.roll_call_at {
             self.answer_roll_call(now)?;
         }
         Ok(())
     }
 
+    /// Starts the replica with the batches in the batch log and any pending validator set change.
     fn start(&mut self) -> Result<(), RunError> {
         let (now, change) = self.read_pending_change()?;
         let mut batches = Vec::new();
@@ -328,6 +341,7 @@ impl Engine {
                 log.remove(&[digest]);
                 continue;
             };
+
             let done = self.enter(digest, &held, now);
             batches.push(KnownBatch {
                 digest,
@@ -338,6 +352,7 @@ impl Engine {
                 log.load(&digest, held);
             }
         }
+
         self.update_links()?;
         self.parts.metrics.seats(self.replica.set().size());
         let secret = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
@@ -375,6 +390,7 @@ impl Engine {
             // The samples were measured against the previous primary's clock.
             self.drift = Drift::default();
         }
+
         self.records.extend(self.outbox.take(outputs));
         self.parts
             .metrics
@@ -392,10 +408,13 @@ impl Engine {
         }
     }
 
+    /// Starts writing the new records to the vote log. `LocalEvent::VotesSynced` reports the
+    /// result.
     fn append(&mut self) {
         if self.records.is_empty() {
             return;
         }
+
         let records = std::mem::take(&mut self.records);
         for record in &records {
             self.written += 1;
@@ -403,6 +422,7 @@ impl Engine {
                 self.stable.push_back((self.written, certificate.clone()));
             }
         }
+
         let count = records.len() as u64;
         let begun = self.begun;
         let own = self.parts.own.clone();
@@ -473,6 +493,7 @@ impl Engine {
         if self.submitted.remove(&digest).is_some() {
             self.parts.mempool.record_stored(&held.transactions);
         }
+
         let now = self.parts.ledger.state().head().time;
         let done = self.enter(digest, &held, now);
         if done {
@@ -480,6 +501,7 @@ impl Engine {
         } else {
             self.parts.batches.load(&digest, held);
         }
+
         self.step(Input::BatchStored { digest, done });
     }
 }

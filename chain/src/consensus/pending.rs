@@ -48,6 +48,7 @@ impl Pending {
             if nonce < executed || end < now.0 {
                 continue;
             }
+
             self.lanes
                 .entry(lane)
                 .or_default()
@@ -55,9 +56,11 @@ impl Pending {
             self.ends.insert((end, (digest, number)));
             open.insert(number, (lane, nonce, end));
         }
+
         if self.nonces.len() > MAX_CACHED_NONCES {
             self.nonces.clear();
         }
+
         let done = open.is_empty();
         if !done {
             self.open.insert(digest, open);
@@ -70,6 +73,7 @@ impl Pending {
         if let Some(known) = self.nonces.get_mut(lane) {
             *known = next.max(*known);
         }
+
         let Some(entries) = self.lanes.get_mut(lane) else {
             return Vec::new();
         };
@@ -78,6 +82,7 @@ impl Pending {
         if entries.is_empty() {
             self.lanes.remove(lane);
         }
+
         used.into_iter()
             .filter_map(|(_, entry)| self.close(entry))
             .collect()
@@ -98,6 +103,7 @@ impl Pending {
     fn close(&mut self, (digest, number): Entry) -> Option<Digest> {
         let open = self.open.get_mut(&digest)?;
         let (lane, nonce, end) = open.remove(&number)?;
+
         self.ends.remove(&(end, (digest, number)));
         if let Some(entries) = self.lanes.get_mut(&lane) {
             entries.remove(&(nonce, (digest, number)));
@@ -105,6 +111,7 @@ impl Pending {
                 self.lanes.remove(&lane);
             }
         }
+
         if !open.is_empty() {
             return None;
         }
@@ -157,6 +164,7 @@ mod tests {
         let next = |lane: &Lane| if lane.0.0[0] == 1 { 5 } else { 0 };
         let mut pending = Pending::default();
         let now = Time(100);
+
         assert!(pending.insert(
             third,
             &[transaction(1, 4, 200), transaction(2, 0, 99)],
@@ -175,6 +183,7 @@ mod tests {
             now,
             next
         ));
+
         assert!(pending.advance(&lane(1), 6).is_empty());
         assert!(
             pending.expire(Time(150)).is_empty(),
@@ -183,6 +192,7 @@ mod tests {
         assert_eq!(pending.expire(Time(151)), [one]);
         assert_eq!(pending.advance(&lane(1), 7), [other]);
         assert!(pending.open.is_empty() && pending.lanes.is_empty() && pending.ends.is_empty());
+
         pending.insert(
             one,
             &[transaction(1, 5, 200), transaction(2, 0, 150)],

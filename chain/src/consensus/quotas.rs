@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use wmall_rbft::Seat;
 
-/// Rate limits in bytes per second: one for each validator, and one that all followers share, because anyone
-/// can generate more keys.
+/// Rate limit for each validator.
 const VALIDATOR_BYTES_PER_SECOND: f64 = (32 << 20) as f64;
+/// Rate limit that all followers share, because anyone can generate more keys.
 const FOLLOWERS_BYTES_PER_SECOND: f64 = (8 << 20) as f64;
 /// Burst allowance: a peer may use this much time's worth of its rate in advance.
 const BURST: Duration = Duration::from_secs(1);
@@ -52,6 +52,7 @@ mod tests {
             }
             sent
         };
+
         assert_eq!(
             [None, Some(Seat(0)), Some(Seat(1))].map(|seat| mebibytes(seat, 0)),
             [8, 32, 32]

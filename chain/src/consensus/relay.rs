@@ -1,6 +1,7 @@
 //! Relays a follower's transactions to a validator, because only validators' batches are proposed.
 //!
-//! That validator may fail and lose a transaction, so the mempool relays it again until it executes or is dropped.
+//! The validator may fail and lose a transaction, so the mempool keeps relaying each transaction
+//! until it executes or is dropped.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +42,7 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
         }
         None
     };
+
     match progress::timeout(LIMIT, asked).await {
         Ok(Some(again)) => {
             let wait = transactions

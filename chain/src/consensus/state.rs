@@ -55,6 +55,7 @@ impl Engine {
             self.bounds.accepted(stable),
             self.bounds.accepted_bytes(stable),
         );
+
         let archive_bound = Reader(&*ledger.state()).parameters()?.archive_bound;
         self.replica
             .set_parameters(self.bounds.proposed(stable), archive_bound);
@@ -67,6 +68,7 @@ impl Engine {
         let state = self.parts.ledger.state();
         let reader = Reader(&*state);
         self.replica.set_wake_at(reader.wake_at()?);
+
         let seats = reader.seats()?;
         let change = reader.change()?;
         // If consensus is already in the next epoch, the change may be this validator's own completed rejoin.
@@ -100,6 +102,7 @@ impl Engine {
             self.release(block);
             return Ok(());
         }
+
         self.check_rejoining(block.change.as_ref())?;
         self.early.insert(block.sequence, block);
         self.report_executed_blocks();
@@ -120,11 +123,13 @@ impl Engine {
         let sequence = block.sequence;
         let state = block.state;
         let change = block.change.clone();
+
         self.parts.metrics.execute(sequence);
         self.replica.set_wake_at(block.wake_at);
         if block.has_checkpoint {
             self.replica.request_checkpoint(sequence);
         }
+
         let done = self.release(block);
         self.unload_done_batches(&done);
         self.step(Input::Executed {
@@ -135,6 +140,8 @@ impl Engine {
         });
     }
 
+    /// Handles the end of a catch-up. Starts the queued catch-up, if any, and on success reports
+    /// the new state to consensus.
     pub(super) fn synced(
         &mut self,
         certificate: Certificate,
@@ -143,9 +150,11 @@ impl Engine {
         self.syncing = None;
         self.is_left_alone = outcome.is_err();
         self.parts.syncer.status.record_progress(None);
+
         if self.parts.ledger.restored() > certificate.vote.sequence {
             return self.restart_from_fetched_state();
         }
+
         if let Some(next) = self
             .to_sync
             .take()
@@ -153,6 +162,7 @@ impl Engine {
         {
             self.sync(next, Distance::Far);
         }
+
         if let Err(why) = outcome {
             // Consensus repeats the request.
             tracing::info!(
@@ -162,11 +172,13 @@ impl Engine {
             );
             return Ok(());
         }
+
         self.apply_epoch_parameters()?;
         let (now, change) = self.read_pending_change()?;
         if self.parts.ledger.restored() > self.replica.executed() {
             self.forget_nonces();
         }
+
         let fetched = std::mem::take(&mut self.fetched);
         let mut open = BTreeSet::new();
         // List all batches first, so that one stored during the loop below is not mistaken for done.
@@ -180,6 +192,7 @@ impl Engine {
                 open.insert(digest);
             }
         }
+
         let done: Vec<Digest> = all
             .into_iter()
             .filter(|digest| !open.contains(digest))
@@ -190,6 +203,7 @@ impl Engine {
             change,
             done,
         });
+
         self.report_executed_blocks();
         Ok(())
     }

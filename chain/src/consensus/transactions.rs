@@ -14,8 +14,8 @@ use crate::network::MAX_SUBMITTED;
 
 /// Interval between checks of free space while the disk is nearly full.
 const DISK_FULL_BACKOFF: Duration = Duration::from_secs(1);
-/// For each earlier batch in flight, the next batch waits this much longer. Every batch costs all validators a sync and
-/// several signatures, so a busy chain needs larger ones.
+/// Delay after a small batch, for each earlier batch in flight. Every batch costs each validator a
+/// sync and several signatures, so a busy chain needs larger batches.
 const DELAY_PER_BATCH: Duration = Duration::from_millis(20);
 
 impl Engine {
@@ -30,11 +30,13 @@ impl Engine {
         let ledger = &self.parts.ledger;
         let mempool = &self.parts.mempool;
         let key = &self.parts.key;
+
         if !mempool.has_disk_space() {
             // Keep the remaining space for votes and for blocks with other validators' batches.
             self.gather_from = Instant::now() + DISK_FULL_BACKOFF;
             return;
         }
+
         let max = Reader(&*ledger.state())
             .parameters()
             .map_or(0, |p| p.max_batch_bytes as usize);
@@ -46,12 +48,14 @@ impl Engine {
         } else {
             max.min(MAX_SUBMITTED)
         });
+
         if transactions.is_empty() {
             return;
         }
         if !has_seat {
             return self.relay(transactions);
         }
+
         let batch = Batch::sign(
             &ledger.chain,
             key.public(),
@@ -80,6 +84,7 @@ impl Engine {
             ..
         } = block;
         self.under_way.retain(|batch, _| !batches.contains(batch));
+
         let origins = skipped
             .iter()
             .filter(|passed| !passed.is_early())
@@ -87,10 +92,12 @@ impl Engine {
         origins
             .filter_map(|key| self.replica.set().seat_of(key))
             .for_each(|seat| self.parts.metrics.skip(seat));
+
         let mut done = self.pending.expire(time);
         for (lane, next) in &lanes {
             done.extend(self.pending.advance(lane, *next));
         }
+
         self.parts
             .mempool
             .apply_block(&self.parts.key.public(), time, &lanes, skipped);
@@ -120,6 +127,7 @@ impl Engine {
         if self.replica.set().seat_of(&own).is_some() {
             return;
         }
+
         let now = self.parts.ledger.state().head().time;
         let batches = &self.parts.batches;
         let open = batches
@@ -132,6 +140,7 @@ impl Engine {
             .map(|(transaction, _)| transaction);
         // Include the batches that are still being written.
         let submitted = std::mem::take(&mut self.submitted).into_values().flatten();
+
         for transaction in stored.chain(submitted) {
             let unsigned = &transaction.unsigned;
             let lane = (unsigned.sender, unsigned.lane);
@@ -145,6 +154,7 @@ impl Engine {
                 self.parts.mempool.put_back([transaction]);
             }
         }
+
         self.under_way.clear();
         self.parts.mempool.wake();
     }

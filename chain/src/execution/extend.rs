@@ -105,6 +105,7 @@ impl Extender {
             block,
         } = added;
         self.ledger.blocks.finish(appending)?;
+
         self.mempool
             .record_block(block.sequence, block.time, &receipts);
         self.ledger
@@ -130,6 +131,7 @@ impl Extender {
                 block.header.sequence
             ))
         })?;
+
         let wanted = block.header.hash();
         let mut added = self.add_block(&proposal, opened, block.batches, Some(wanted))?;
         added.block.is_fetched = true;
@@ -149,6 +151,7 @@ impl Extender {
             .into_iter()
             .flat_map(|(origin, transactions)| transactions.into_iter().map(move |t| (origin, t)))
             .unzip();
+
         let (
             block,
             Executed {
@@ -179,6 +182,7 @@ impl Extender {
             )?;
             (block, executed)
         };
+
         let has_checkpoint = self.has_checkpoint(&block)?;
         if wanted.is_some_and(|wanted| wanted != header.hash()) {
             let why = format!(
@@ -187,6 +191,7 @@ impl Extender {
             );
             return Err(RunError::Folders(why));
         }
+
         let mut lanes = Vec::new();
         let mut skipped = Vec::new();
         let mut receipts = Vec::new();
@@ -218,6 +223,7 @@ impl Extender {
                 }
             }
         }
+
         // The remaining outcomes are those of scheduled actions.
         receipts.extend(outcomes.filter_map(|outcome| {
             if let Outcome::Done(receipt) = outcome {
@@ -226,6 +232,7 @@ impl Extender {
                 None
             }
         }));
+
         let stored = StoredBlock {
             proposed_ms: proposal.time_ms,
             header,
@@ -239,12 +246,14 @@ impl Extender {
         let sequence = header.sequence;
         let time = header.time;
         let batches = proposal.batches.clone();
+
         // The mempool must learn of these transactions before the state shows their nonces as used.
         self.mempool.begin_block(sequence, &receipts);
         let state = self
             .ledger
             .state_mut()
             .add(&header, writes, has_checkpoint)?;
+
         let is_fetched = false;
         let block = ExecutedBlock {
             sequence,

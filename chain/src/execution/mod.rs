@@ -68,6 +68,7 @@ impl Executor {
             report: Box::new(report),
             unwritten: VecDeque::new(),
         };
+
         std::thread::Builder::new()
             .name("executor".into())
             .spawn(move || worker.run(&tasks))?;
@@ -148,6 +149,7 @@ impl Worker {
             {
                 return Ok(Some(task));
             }
+
             if !self.report_next()? {
                 return Ok(tasks.recv().ok());
             }
@@ -159,6 +161,7 @@ impl Worker {
         let Some((added, committed)) = self.unwritten.pop_front() else {
             return Ok(false);
         };
+
         let block = self.extender.conclude(added)?;
         committed
             .into_iter()
@@ -172,6 +175,7 @@ impl Worker {
         if !matches!(task, Task::Execute(_)) {
             while self.report_next()? {}
         }
+
         match task {
             Task::Execute(committed) => self.execute(committed)?,
             Task::Stable(certificate) => {
@@ -181,6 +185,7 @@ impl Worker {
                 self.extender
                     .ledger
                     .announce(|heights| heights.stable = heights.stable.max(stable));
+
                 // Validators are most likely to choose the same height at a regular checkpoint.
                 let is_regular =
                     stable.is_multiple_of(self.extender.ledger.config.checkpoint_interval);
@@ -221,6 +226,7 @@ impl Worker {
         if sequence < next {
             return Ok(());
         }
+
         let mut opened = Vec::new();
         let mut stored = Vec::new();
         for digest in &committed.proposal.batches {
@@ -238,6 +244,7 @@ impl Worker {
                 payload: batch.payload,
             });
         }
+
         let added = self
             .extender
             .add_block(&committed.proposal, opened, stored, None)?;
@@ -256,6 +263,7 @@ impl Worker {
             done(Err("a snapshot is already in progress".into()));
             return Ok(());
         }
+
         let Some(frozen) = ledger.state().freeze()? else {
             done(Err(
                 "the chain has no certified checkpoint yet, or this validator is catching up"
@@ -263,11 +271,13 @@ impl Worker {
             ));
             return Ok(());
         };
+
         let height = frozen.checkpoint.checkpoint.sequence;
         if snapshots.at(height).is_some() {
             done(Ok(height));
             return Ok(());
         }
+
         let taking = snapshots.take_in_background(height, move || {
             let taken = take(&ledger.snapshots, frozen, &ledger.blocks);
             // Wake the archive task, which waits for new snapshots.
@@ -286,9 +296,11 @@ impl Worker {
             if sequence <= self.extender.ledger.state().head().sequence {
                 continue;
             }
+
             let added = self.extender.replay_block(block)?;
             self.unwritten.push_back((added, None));
             FaultPoint::BlockReplayed.reach();
+
             let must_settle = self.extender.must_flush_state();
             while (must_settle || self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS)
                 && self.report_next()?
@@ -297,6 +309,7 @@ impl Worker {
                 self.extender.ledger.state_mut().settle()?;
             }
         }
+
         while self.report_next()? {}
         Ok(())
     }
@@ -314,23 +327,28 @@ fn restore_now(
     if height <= ledger.state().head().sequence {
         return Ok(());
     }
+
     // A snapshot of a conflicting history must not silently replace final blocks.
     let stable = Sequence(ledger.heights().stable);
     if !snapshots.extends(snapshot, &ledger.blocks, stable)? {
         return Err(StateError(ledger.record_fork(stable).into()).into());
     }
+
     // A snapshot in progress reads the state that is about to be replaced.
     snapshots.interrupt();
     let new = ledger.state().begin_new()?;
     snapshots.build(snapshot, &new)?;
     FaultPoint::StateBuilt.reach();
+
     ledger
         .state_mut()
         .replace(new, (&snapshot.checkpoint, &snapshot.ends))?;
     FaultPoint::StateReplaced.reach();
+
     // If the process crashes after replacing the state, the next start performs this step.
     snapshots.begin_log(snapshot, &ledger.blocks)?;
     FaultPoint::LogBegun.reach();
+
     ledger.state().tidy();
     ledger.record_restored(height);
     mempool.skip_blocks();

@@ -13,8 +13,9 @@ use super::feeds::{AFTER_SCHEDULED, Deltas};
 use super::store::{Index, transactions};
 use crate::storage::reader::BlockReader;
 
-/// Maximum number of entries that one page's filter examines, and that are summed for its balances.
+/// Maximum number of entries that the filter examines for one page.
 const MAX_FILTERED: usize = 100_000;
+/// Maximum number of entries that are summed to compute one page's balances.
 const MAX_SUMMED: usize = 1_000_000;
 /// How long a page waits for the index to reach the state from which its balances are computed.
 const INDEX_WAIT: Duration = Duration::from_secs(2);
@@ -53,6 +54,7 @@ impl Index {
         let newest = after_block(stable);
         let mut page = Page::new();
         let mut last = filter.before.map_or(newest, |before| before.min(newest));
+
         for (examined, entry) in self.feed(of, last).enumerate() {
             let (rank, deltas) = entry?;
             if rank.height < filter.from_height {
@@ -61,6 +63,7 @@ impl Index {
             if page.len() == max || examined == MAX_FILTERED {
                 return Ok((page, Some(last)));
             }
+
             last = rank;
             if matches(&filter, &deltas) {
                 page.push((rank, deltas));
@@ -78,8 +81,10 @@ impl Index {
         let mut newer = self
             .feed(of, after_block(head))
             .take(if self.next() > head { MAX_SUMMED } else { 0 });
+
         let mut all = Vec::new();
         for (rank, deltas) in page {
+            // Walk back from the head, undoing each entry's changes, until this entry is reached.
             let mut after = Deltas::new();
             for entry in newer.by_ref() {
                 let (found, undone) = entry?;
@@ -95,6 +100,7 @@ impl Index {
                     break;
                 }
             }
+
             let change = |(asset, units): (&AssetId, &i128)| {
                 ChangeView::new(
                     asset.0,
@@ -121,6 +127,7 @@ impl Index {
         let mut indexed = self.changes();
         let stable = ledger.heights().stable;
         drop(tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > stable)).await);
+
         let select = move || {
             let (page, next) = index.select((of, filter), stable, max)?;
             let state = ledger.state();
@@ -137,6 +144,7 @@ impl Index {
             Ok::<_, StateError>((page, next, (state.head().sequence.0, balances)))
         };
         let (page, next, current) = reader.workers.users.run(select).await.map_err(failed)??;
+
         drop(
             tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > current.0)).await,
         );
@@ -147,6 +155,7 @@ impl Index {
             .users
             .run(move || self.with_balances((of, &page), current));
         let mut changes = changes.await.map_err(failed)??.into_iter();
+
         let mut entries = Vec::new();
         for ranks in ranks.chunk_by(|one, other| one.height == other.height) {
             let height = ranks.first().map_or(0, |rank| rank.height);
@@ -157,6 +166,7 @@ impl Index {
                 .await?
                 .ok_or_else(missing)?;
             let all = transactions(&block)?;
+
             for at in ranks
                 .iter()
                 .map(|rank| (rank.index & !AFTER_SCHEDULED) as usize)
@@ -170,6 +180,7 @@ impl Index {
                 });
             }
         }
+
         Ok(ActivityView {
             entries,
             next,

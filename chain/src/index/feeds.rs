@@ -1,7 +1,7 @@
 //! The index entries of feeds, which sort newest first and carry each transaction's net balance changes.
 //!
-//! The index stores no balances, because it can start at any block and grow backwards. A running balance is the
-//! current balance less all newer changes.
+//! The index stores no balances, because it can start at any block and grow backwards. A running
+//! balance is the current balance minus all newer changes.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use wmall_chain_api::{Feed, PlaceView};
 use wmall_chain_runtime::exchange;
 use wmall_ledger::{AccountId, AssetId, LedgerEvent, Receipt, encode, fee_pot};
 
-/// A bit in a transaction's position that sorts it after its block's scheduled actions. A block executes those first,
-/// but lists their receipts last.
+/// A bit in a transaction's position that sorts the transaction after its block's scheduled
+/// actions. A block executes the scheduled actions first, but lists their receipts last.
 pub(super) const AFTER_SCHEDULED: u32 = 1 << 31;
 
 /// Net changes by asset, negative for a debit.
@@ -38,6 +38,7 @@ pub(super) fn prefix(feed: Feed) -> Vec<u8> {
     }
 }
 
+/// Returns the key of a feed entry. The position is inverted, so that newer entries sort first.
 pub(super) fn key(prefix: &[u8], rank: PlaceView) -> Vec<u8> {
     [
         prefix,
@@ -47,7 +48,8 @@ pub(super) fn key(prefix: &[u8], rank: PlaceView) -> Vec<u8> {
     .concat()
 }
 
-/// Returns the feed entries of a receipt. `accounts` are those that it concerns.
+/// Returns the feed entries of a receipt, as keys and values. `accounts` are the accounts that the
+/// receipt concerns.
 pub(super) fn entries<'a>(
     receipt: &Receipt,
     accounts: impl Iterator<Item = &'a AccountId>,
@@ -57,10 +59,12 @@ pub(super) fn entries<'a>(
     let mut all: BTreeMap<_, _> = accounts
         .map(|account| (prefix(of(*account)), Deltas::new()))
         .collect();
+
     for event in receipt.ledger_events() {
         if let Some(asset) = basket_move(&event) {
             all.entry(prefix(Feed::Supply(asset.0))).or_default();
         }
+
         let (asset, units, sides) = match event {
             LedgerEvent::Transfer {
                 asset,
@@ -79,6 +83,7 @@ pub(super) fn entries<'a>(
             }
             _ => continue,
         };
+
         for (feed, sign) in sides {
             *all.entry(prefix(feed))
                 .or_default()
@@ -86,11 +91,13 @@ pub(super) fn entries<'a>(
                 .or_default() += sign * i128::from(units);
         }
     }
+
     for event in exchange::Event::of(receipt) {
         if let exchange::Event::Rate { asset, .. } = event {
             all.entry(prefix(Feed::Rates(asset.0))).or_default();
         }
     }
+
     all.into_iter().map(move |(prefix, mut deltas)| {
         deltas.retain(|_, units| *units != 0);
         (key(&prefix, rank), encode(&deltas))

@@ -27,6 +27,7 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
             }
             continue;
         }
+
         let mut leaving = Vec::new();
         for height in index.leaving(executed) {
             match reader.read_in_background(Sequence(height)).await {
@@ -35,6 +36,7 @@ pub(crate) async fn update_index(index: Arc<Index>, reader: BlockReader) {
                 Err(_) => break,
             }
         }
+
         let index = index.clone();
         let ledger = reader.ledger.clone();
         let advance = move || index.advance(&ledger.blocks, executed, &leaving);
@@ -62,6 +64,7 @@ impl Index {
             .run(move || self.places(&of, (from, stable), max))
             .await;
         let (places, next) = found.map_err(|e| StateError(e.to_string()))??;
+
         let mut entries = Vec::with_capacity(places.len());
         // Positions in the same block are adjacent, so each block is read once.
         for places in places.chunk_by(|one, other| one.height == other.height) {
@@ -73,6 +76,7 @@ impl Index {
                 .await?
                 .ok_or_else(missing)?;
             let all = transactions(&block)?;
+
             for place in places {
                 let at = place.index as usize;
                 let transaction = all.get(at);
@@ -90,6 +94,7 @@ impl Index {
                 });
             }
         }
+
         Ok(HistoryView { entries, next })
     }
 }

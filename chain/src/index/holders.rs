@@ -6,6 +6,7 @@ use wmall_ledger::{AccountId, AssetId, Reader, StateError};
 use super::store::Index;
 use crate::storage::ledger::Ledger;
 
+/// Maximum number of past recipients that are examined for one page.
 const EXAMINED: usize = 1000;
 
 impl Index {
@@ -18,6 +19,7 @@ impl Index {
         let mut accounts = self.recipients(asset, after.map(|id| AccountId(id.0)), EXAMINED)?;
         let next = accounts.get(EXAMINED - 1).map(|last| (*last).into());
         accounts.dedup_by_key(|account| account.prefix());
+
         let state = ledger.state();
         let mut holders = Vec::new();
         for account in accounts {

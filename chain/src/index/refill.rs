@@ -14,7 +14,7 @@ use wmall_rbft::Sequence;
 use super::store::Index;
 use crate::storage::reader::BlockReader;
 
-/// Delay between checks while the index is complete (`IDLE`), and after an error (`RETRY`).
+/// Delay between checks while the index is complete.
 const IDLE: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(5);
 
@@ -27,6 +27,7 @@ pub(crate) async fn refill_index(index: Arc<Index>, blocks: BlockReader) {
             tokio::time::sleep(IDLE).await;
             continue;
         }
+
         let refilled = refill(&index, &blocks, lacking).await;
         if let Err(error) = &refilled {
             if !is_failing {
@@ -52,6 +53,7 @@ async fn refill(
             Err(error) => tracing::debug!(%error, "cannot index a whole segment"),
         }
     }
+
     let block = blocks.read_in_background(newest).await?;
     prepend(index, newest.0..lacking.end, block.into_iter().map(Ok)).await
 }
@@ -76,11 +78,13 @@ async fn refill_segment(
     let Some(mut reader) = opened? else {
         return Ok(false);
     };
+
     let first = lacking.start.max(reader.start().first.0);
     let ledger = blocks.ledger.clone();
     if first >= lacking.end {
         return Ok(false);
     }
+
     let verify = move |block: StoredBlock| {
         let height = block.header.sequence;
         let is_final = ledger.blocks.is_hash_of(height, &block.header.hash())?;
@@ -90,6 +94,7 @@ async fn refill_segment(
             ))
         })
     };
+
     let blocks =
         std::iter::from_fn(move || reader.next_block().map_err(|e| failed(&e)).transpose());
     let blocks =

@@ -1,7 +1,8 @@
-//! The mall's search index: a table of SQLite's FTS5 whose row ids are the products' ranks.
+//! The mall's search index: an SQLite FTS5 table whose row ids are the products' ranks.
 //!
-//! The first search of a process builds it from the state, and each later one first applies the products that have
-//! changed. Nothing is synced, because the file is never opened again.
+//! The first search after startup builds the index from the state. Each later search first
+//! reindexes the products that have changed. Nothing is synced, because the file is recreated after
+//! a restart.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -30,6 +31,7 @@ struct Database {
     connection: Connection,
     /// The first product that the build has not read yet.
     unread: Option<u128>,
+    /// Ids of the products that must be indexed again.
     changed: BTreeSet<u32>,
 }
 
@@ -53,10 +55,12 @@ impl Database {
         )?;
         let mut place = prepare("REPLACE INTO ranks VALUES (?, ?)")?;
         let mut insert = prepare("INSERT INTO products (rowid, terms) VALUES (?, ?)")?;
+
         for product in products {
             remove.execute([product.id])?;
             place.execute(params![product.id, product.search_rank() as i64])?;
         }
+
         // FTS5 starts a new segment whenever a row id is lower than the previous one.
         let mut sorted = Vec::from_iter(products);
         sorted.sort_by_key(|product| product.search_rank());
@@ -66,6 +70,7 @@ impl Database {
                 Vec::from_iter(product.search_terms()).join(" ")
             ])?;
         }
+
         batch.commit()
     }
 
@@ -78,6 +83,7 @@ impl Database {
                 return Ok(page.into_iter().map(|(_, product)| product).collect());
             }
         }
+
         let ids = std::iter::from_fn(|| self.changed.pop_first()).take(STEP);
         ids.filter_map(|id| state.get(&PRODUCTS, &Position(id.into())).transpose())
             .collect()
@@ -90,6 +96,7 @@ impl SearchIndex for Database {
         let expression = Vec::from_iter(clauses.iter().map(any)).join(" AND ");
         let select = "SELECT rowid FROM products WHERE products MATCH ? AND rowid >= ? ORDER BY rowid LIMIT ?";
         let mut select = self.connection.prepare(select).map_err(failed)?;
+
         let from = i64::try_from(from).unwrap_or(i64::MAX);
         let ranks = select.query_map(params![expression, from, max as i64], |row| {
             Ok(row.get::<_, i64>(0)? as u64)
@@ -122,11 +129,13 @@ impl ProductIndex {
         let known = self.database.take().filter(|_| changed.is_some());
         let mut database = known.map_or_else(|| Database::create(&self.path), Ok)?;
         database.changed.extend(changed.unwrap_or_default());
+
         let results = loop {
             let products = database.next_products(Reader(&ledger.view()))?;
             if products.is_empty() {
                 break Ok(search.run(Reader(&ledger.view()), &database)?);
             }
+
             database.put(&products).map_err(failed)?;
             if started.elapsed() > UPDATE_TIME {
                 break Err(StateError(
@@ -134,6 +143,7 @@ impl ProductIndex {
                 ));
             }
         };
+
         self.database = Some(database);
         results
     }
@@ -166,6 +176,7 @@ mod tests {
             skus: vec!["s".into()],
             ratings: Ratings { count: 1, stars },
         };
+
         let find = |terms: &str, from| {
             let ranks = database.find(
                 &[terms.split(' ').map(Into::into).collect(), vec!["§".into()]],
@@ -174,6 +185,7 @@ mod tests {
             );
             Vec::from_iter(ranks.unwrap().into_iter().map(|rank| rank as u32))
         };
+
         database
             .put(&[
                 product(1, "绿茶 \"OR\"", 3),
@@ -185,6 +197,7 @@ mod tests {
             [find("绿茶", 0), find("or 茶几", 0), find("茶", u64::MAX)],
             [vec![3, 1], vec![2, 1], vec![]]
         );
+
         database
             .put(&[
                 product(3, "红茶", 1),

@@ -34,16 +34,20 @@ pub(crate) struct ReceiptPosition {
     pub(crate) fee: u64,
 }
 
-/// Index keys: the prefixes for entries by transaction id, by account, by topic and of scheduled actions by account, and the key of the
-/// indexed block range.
+/// The key prefix of the entries by transaction id.
 const TRANSACTIONS: u8 = b't';
+/// The key prefix of the transactions by account.
 const ACCOUNTS: u8 = b'A';
+/// The key prefix of the entries by topic.
 const TOPICS: u8 = b'r';
+/// The key prefix of the scheduled actions by account.
 const SCHEDULED: u8 = b's';
+/// The key of the indexed block range.
 const BLOCKS: &[u8] = b"C";
 /// The prefix of the accounts that have received an asset. These entries outlast their blocks.
 const RECIPIENTS: u8 = b'H';
-/// The key of the first block whose recipients are indexed. Release 0.2.0 indexed none.
+/// The key of the first block whose recipients are indexed. An index written by release 0.2.0 has
+/// no recipients.
 const RECIPIENTS_FROM: &[u8] = b"h";
 /// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
 /// finds no range under its own key rebuilds the index.
@@ -63,7 +67,7 @@ pub(crate) struct Index {
     blocks: watch::Sender<(u64, u64)>,
     /// Held while the range of blocks changes, at either end.
     writing: Mutex<()>,
-    /// The blocks below this one are indexed again.
+    /// The first block whose recipients are indexed. The refill indexes earlier blocks again.
     recipients_from: AtomicU64,
 }
 
@@ -103,13 +107,14 @@ fn place_of(key: &[u8]) -> Option<PlaceView> {
     })
 }
 
-/// Returns the transactions of a block that have a receipt, in block order. The receipts of scheduled
-/// actions follow theirs.
+/// Returns the transactions of a block that have a receipt, in block order. The block lists the
+/// receipts of these transactions first, then the receipts of scheduled actions.
 pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, StateError> {
     let mut all = Vec::new();
     for batch in &block.batches {
         all.extend(read_batch(&batch.payload).map_err(|e| failed(&e))?);
     }
+
     // Skipped transactions have no receipt. Most blocks skip none, and then no ids need to be computed.
     let scheduled = block
         .receipts
@@ -156,6 +161,7 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
             fee: receipt.fee,
         };
         all.push((transaction_key(&receipt.id), encode(&place)));
+
         let named = transactions
             .next()
             .map(|transaction| wmall_chain_runtime::accounts(&transaction.unsigned));
@@ -172,10 +178,12 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
                 index
             },
         };
+
         let mut accounts = named.unwrap_or_default();
         accounts.extend(receipt.ledger_events().flat_map(|event| event.accounts()));
         all.extend(feeds::entries(receipt, accounts.iter(), rank));
         all.extend(receipt.ledger_events().filter_map(recipient_entry));
+
         let accounts = accounts.into_iter().map(|account| subject(account.into()));
         let topics = wmall_chain_runtime::topics(receipt)
             .cloned()
@@ -195,11 +203,13 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
     let Some(blocks) = store.get(LEGACY_BLOCKS)? else {
         return Ok(());
     };
+
     let mut after = None;
     loop {
         let page = store.scan(&[LEGACY_ACCOUNTS], after.as_deref(), MIGRATED_KEYS)?;
         let Some((last, _)) = page.last() else { break };
         after = Some(last.clone());
+
         let mut changes = Changes::new();
         for (key, value) in page {
             if let Some((prefix, place)) = key.get(1..17).zip(key.get(33..)) {
@@ -221,6 +231,7 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
         }
         store.apply(&changes)?;
     }
+
     store.apply(&Changes::from([
         (LEGACY_BLOCKS.to_vec(), None),
         (BLOCKS.to_vec(), Some(blocks)),
@@ -234,6 +245,7 @@ impl Index {
         let store = LsmStore::open_trusted(&path).map_or_else(|| LsmStore::create_anew(&path), Ok);
         let store = Buffered::new(store.map_err(|e| failed(&e))?);
         migrate(&store).map_err(|e| failed(&e))?;
+
         let known = store.get(BLOCKS).map_err(|e| failed(&e))?;
         let blocks = known
             .and_then(|bytes| decode(&bytes).ok())
@@ -243,6 +255,7 @@ impl Index {
             .get(RECIPIENTS_FROM)
             .map_err(|e| failed(&e))?
             .and_then(|bytes| decode(&bytes).ok());
+
         Ok(Self {
             recipients_from: recipients_from.unwrap_or(blocks.1).into(),
             store: Box::new(store),
@@ -285,6 +298,7 @@ impl Index {
         let oldest = (executed + 1)
             .saturating_sub(self.max)
             .max(blocks.first().0);
+
         let mut changes = Changes::new();
         if next < oldest {
             // All indexed blocks are too old, or a snapshot restore has left a gap.
@@ -293,7 +307,7 @@ impl Index {
             self.blocks.send_replace((first, next));
             self.store.clear().map_err(|e| failed(&e))?;
         } else {
-            // A refill may have lowered the first block since the caller chose these.
+            // A refill may have lowered the first block since the caller chose the blocks to drop.
             let expected = first..;
             for (block, _) in leaving
                 .iter()
@@ -308,6 +322,7 @@ impl Index {
                 first = block.header.sequence.0 + 1;
             }
         }
+
         // After a snapshot restore, `next` can be ahead of the caller's `executed`.
         let end = (executed + 1)
             .min(next.saturating_add(BLOCKS_PER_WRITE))
@@ -322,11 +337,13 @@ impl Index {
                     .map(|(key, value)| (key, Some(value))),
             );
         }
+
         changes.insert(BLOCKS.to_vec(), Some(encode(&(first, end))));
         changes.insert(
             RECIPIENTS_FROM.to_vec(),
             Some(encode(&self.recipients_from.load(Relaxed))),
         );
+
         self.blocks.send_replace((first, next));
         self.store.apply(&changes).map_err(|e| failed(&e))?;
         self.blocks.send_replace((first, end));
@@ -337,7 +354,8 @@ impl Index {
         self.first().max(self.recipients_from.load(Relaxed))
     }
 
-    /// Returns the blocks below the first completely indexed one that the index should also have.
+    /// Returns the blocks that the index should cover, but that precede its first completely
+    /// indexed block.
     pub(crate) fn lacking(&self, executed: u64) -> Range<u64> {
         (executed + 1).saturating_sub(self.max).max(1)..self.first_complete()
     }
@@ -354,6 +372,7 @@ impl Index {
         if heights.end != self.first_complete() {
             return Ok(());
         }
+
         for height in heights.clone() {
             let block = blocks
                 .next()
@@ -367,12 +386,14 @@ impl Index {
                 .apply(&changes.collect())
                 .map_err(|e| failed(&e))?;
         }
+
         let first = first.min(heights.start);
         let range = Changes::from([
             (BLOCKS.to_vec(), Some(encode(&(first, next)))),
             (RECIPIENTS_FROM.to_vec(), Some(encode(&heights.start))),
         ]);
         self.store.apply(&range).map_err(|e| failed(&e))?;
+
         self.recipients_from.store(heights.start, Relaxed);
         self.blocks.send_replace((first, next));
         Ok(())
@@ -394,6 +415,7 @@ impl Index {
     ) -> Result<(Vec<PlaceView>, PlaceView), StateError> {
         let up_to = up_to.min(self.next().saturating_sub(1));
         let prefix = subject_key(subject);
+
         // The scan's start is exclusive, so use the position just before `from`.
         let before = match (from.height, from.index) {
             (0, 0) => None,
@@ -406,11 +428,13 @@ impl Index {
                 index: index - 1,
             }),
         };
+
         let after = before.map(|place| place_key(subject, place));
         let found = self
             .store
             .scan(&prefix, after.as_deref(), max)
             .map_err(|e| failed(&e))?;
+
         // Check after the scan, because blocks may have been dropped during it.
         let first = self.first();
         if from.height < first && first > 1 {
@@ -418,6 +442,7 @@ impl Index {
                 "this validator's transaction index starts at block {first}"
             )));
         }
+
         let is_full = found.len() == max;
         let places = found.iter().filter_map(|(key, _)| place_of(key));
         let places: Vec<PlaceView> = places.take_while(|place| place.height <= up_to).collect();
@@ -464,6 +489,7 @@ impl Index {
         let prefix = feeds::prefix(of);
         let mut after = feeds::key(&prefix, before);
         let mut page = Vec::new().into_iter();
+
         let entries = std::iter::from_fn(move || {
             if page.len() == 0 {
                 match self.store.scan(&prefix, Some(&after), STEP) {
@@ -471,6 +497,7 @@ impl Index {
                     Err(error) => return Some(Err(failed(&error))),
                 }
             }
+
             let (key, value) = page.next()?;
             let inverted = place_of(&key)?;
             after = key;
@@ -484,6 +511,7 @@ impl Index {
                     .map_err(|error| failed(&error)),
             )
         });
+
         // Blocks below the range may be indexed only in part.
         entries.take_while(|entry| {
             !entry
@@ -531,11 +559,13 @@ mod tests {
         .body();
         let transaction = key.sign(Unsigned::new(chain, key.account(), height, 1000, body));
         let id = transaction.unsigned.id();
+
         let events = vec![Event {
             module: 2,
             topic: topic.into(),
             data: Vec::new(),
         }];
+
         let none = Digest([0; 32]);
         StoredBlock {
             proposed_ms: 1,
@@ -571,6 +601,7 @@ mod tests {
         alias[31] = 0;
         let key =
             |id: [u8; 32], height: u64| [&b"a"[..], &id, &height.to_be_bytes(), &[0; 4]].concat();
+
         let store =
             Buffered::new(LsmStore::create_anew(&directory.path().join("transactions")).unwrap());
         let former = [
@@ -597,6 +628,7 @@ mod tests {
             places.iter().map(|place| place.height).collect::<Vec<_>>(),
             [3, 7]
         );
+
         let feed = index.feed(
             Feed::Account(Hex(id)),
             PlaceView {
@@ -608,6 +640,7 @@ mod tests {
             Vec::from_iter(feed.map(|entry| entry.unwrap().0.height)),
             [7, 3]
         );
+
         assert_eq!(
             (
                 index.first(),
@@ -630,6 +663,7 @@ mod tests {
         let all: Vec<StoredBlock> = (1..=300)
             .map(|height| block(&chain, &keys, height))
             .collect();
+
         let catch_up = |index: &Index, to: u64| {
             while index.blocks.borrow().1 <= to {
                 let leaving = index
@@ -640,6 +674,7 @@ mod tests {
                     .unwrap();
             }
         };
+
         let heights = |index: &Index, subject: &Subject, from: u64| -> Vec<u64> {
             let mut found = Vec::new();
             let mut next = PlaceView {
@@ -654,11 +689,13 @@ mod tests {
             }
             found
         };
+
         all.iter()
             .for_each(|block| blocks.finish(blocks.begin(block).unwrap()).unwrap());
         let account = Subject::Account(Hex::from(keys[1].account()));
         let even: Vec<u64> = (201..=290).filter(|h| h % 2 == 0).collect();
         let mine: Vec<u64> = (201..=290).filter(|h| h % 3 == 1).collect();
+
         for steps in [vec![50, 60, 180, 300], vec![300]] {
             let _ = std::fs::remove_dir_all(directory.path().join("transactions"));
             let index = Index::open(directory.path(), 100).unwrap();
@@ -671,6 +708,7 @@ mod tests {
                     .is_err(),
                 "the first are gone"
             );
+
             assert_eq!(
                 index
                     .place(&all[250].receipts[0].id)
@@ -678,12 +716,14 @@ mod tests {
                 Some(251)
             );
             assert_eq!(index.place(&all[150].receipts[0].id), None);
+
             // Each block has an id, an account, a feed and a topic entry. Two more keys hold the ranges.
             assert_eq!(
                 index.store.scan(&[], None, usize::MAX).unwrap().len(),
                 4 * 100 + 2
             );
             assert!(index.lacking(300).is_empty());
+
             // An index without recipients is filled again, and stays readable meanwhile.
             index.recipients_from.store(301, Relaxed);
             index
@@ -691,6 +731,7 @@ mod tests {
                 .unwrap();
             assert_eq!((index.lacking(300), index.first()), (201..291, 201));
         }
+
         // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the
         // indexing task last saw.
         std::fs::remove_dir_all(directory.path().join("transactions")).unwrap();
@@ -699,11 +740,13 @@ mod tests {
         blocks.prune(Sequence(250)).unwrap();
         index.advance(&blocks, 60, &[]).unwrap();
         assert!(index.leaving(60).is_empty());
+
         catch_up(&index, 300);
         assert_eq!(
             heights(&index, &account, 251),
             mine.into_iter().filter(|h| *h > 250).collect::<Vec<_>>()
         );
+
         // The index is cleared and then fails before it has indexed a block. A reader must get an error for
         // the dropped blocks.
         index.advance(&blocks, 1000, &[]).unwrap_err();

@@ -83,6 +83,7 @@ impl Mempool {
         else {
             return unavailable("the validator cannot read its state");
         };
+
         let checked = check_each(&self.ledger.chain, transactions).into_iter();
         checked
             .zip(sources)
@@ -90,6 +91,8 @@ impl Mempool {
             .collect()
     }
 
+    /// Admits one transaction, given the result of its stateless checks. Resubmitting a known
+    /// transaction succeeds, unless another transaction has used its nonce.
     fn take(
         &self,
         checked: Result<Identified, Rejected>,
@@ -101,6 +104,7 @@ impl Mempool {
             Err(why) => return refused(None, RefusalCode::Invalid, why),
         };
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
+
         // A known transaction is a retry by a client that missed the response.
         match self.find(&id) {
             None => {}
@@ -117,16 +121,18 @@ impl Mempool {
             Some(_) => {
                 if !self.consensus.has_seat() && !self.pool().has(&lane, transaction.unsigned.nonce)
                 {
-                    // It was relayed to a validator, which may have lost it. Relay it again.
+                    // The transaction was relayed to a validator, which may have lost it. Relay it
+                    // again.
                     self.pool().put_back(transaction);
                     self.ready.notify_one();
                 }
                 return taken(id.into());
             }
         }
+
         let answer = self.take_new(transaction, id, source, fees);
-        // The transaction itself may be the cause: its block is being written, or became durable since the
-        // lookup.
+        // This same transaction may have used the nonce or the funds, in a block that is being
+        // written or that became durable after the lookup.
         let may_be_used = matches!(
             answer.code,
             Some(RefusalCode::NonceUsed | RefusalCode::CannotPay)
@@ -159,6 +165,7 @@ impl Mempool {
     ) -> Submitted {
         let shown = Some(Hex::from(id));
         let lane = (transaction.unsigned.sender, transaction.unsigned.lane);
+
         let now = self.ledger.state().head().time;
         let end = transaction.unsigned.valid_until_ms;
         let next_block = now.0.max(self.clock.now().0);
@@ -170,6 +177,7 @@ impl Mempool {
             );
             return refused(shown, RefusalCode::NotValidNow, why);
         }
+
         let next = match self.ledger.next_nonce(&lane) {
             Ok(next) => next,
             Err(why) => return refused(shown, RefusalCode::Unavailable, why),
@@ -193,11 +201,14 @@ impl Mempool {
             Ok(Err((code, why))) => return refused(shown, code, why),
             Err(why) => return refused(shown, RefusalCode::Unavailable, why),
         };
+
         if !claims.is_empty() && end < next_block + MIN_VALID_MS {
             let why = "a transaction that pays a fee must remain valid for at least 5 s";
             return refused(shown, RefusalCode::NotValidNow, why);
         }
-        // Track it before adding it to the pool, where another transaction could evict it immediately.
+
+        // Track the transaction before adding it to the pool, where it could be evicted
+        // immediately.
         let admitted = self.tracker().admit(&transaction.unsigned, &id, claims);
         match admitted {
             Ok(true) => {}
@@ -211,6 +222,7 @@ impl Mempool {
                 };
             }
         }
+
         let added = self.pool().add(transaction, next, source);
         match added {
             // Clients may submit the evicted transactions again.
@@ -227,6 +239,7 @@ impl Mempool {
                 return refused(shown, code, why);
             }
         }
+
         self.ready.notify_one();
         taken(id.into())
     }
@@ -247,6 +260,7 @@ impl Mempool {
             Some(_) => Stage::Ordered,
             None => own?,
         };
+
         let view = TransactionView {
             id: (*id).into(),
             stage,
@@ -275,6 +289,7 @@ mod tests {
         let mempool = chain.parts_of(0).mempool.clone();
         let transaction = decode::<Transaction>(&chain.record(0).0).unwrap();
         let id = transaction.unsigned.id();
+
         // Simulates two calls that both looked the transaction up before either recorded it.
         for _ in 0..2 {
             assert_eq!(
@@ -284,6 +299,7 @@ mod tests {
                 None
             );
         }
+
         assert_eq!(
             mempool.find(&id).map(|(view, _)| view.stage),
             Some(Stage::Pending)

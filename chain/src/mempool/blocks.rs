@@ -50,8 +50,9 @@ impl Mempool {
         self.tracker().skip_blocks();
     }
 
-    /// Removes the transactions whose nonces a block has used, and requeues those of the validator `own` that
-    /// can still execute. `lanes` has the next nonce of each lane that advanced.
+    /// Removes the transactions whose nonces a block has used, and requeues this validator's
+    /// skipped transactions that can still execute. `own` is this validator's key, and `lanes` has
+    /// the next nonce of each lane that advanced.
     pub(crate) fn apply_block(
         &self,
         own: &PublicKey,
@@ -60,6 +61,7 @@ impl Mempool {
         skipped: Vec<SkippedTransaction>,
     ) {
         self.record_dropped(own, &skipped);
+
         // Only the validator that admitted a transaction retries it.
         let again: Vec<SkippedTransaction> = skipped
             .into_iter()
@@ -74,6 +76,7 @@ impl Mempool {
                 .map(|next| (lane, unsigned.nonce, next))
         };
         let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
+
         let mut pool = self.pool();
         pool.resume_proofs();
         lanes
@@ -92,11 +95,13 @@ impl Mempool {
             self.wake();
         }
         drop(pool);
+
         let mut tracker = self.tracker();
         lanes
             .iter()
             .for_each(|(lane, next)| tracker.drop_replaced(*lane, *next));
         drop(tracker);
+
         self.recheck_accounts(lanes.iter().map(|((sender, _), _)| *sender), time);
     }
 
@@ -106,6 +111,7 @@ impl Mempool {
             if passed.origin == *own {
                 self.tracker().drop_pending(&passed.id, passed.why.into());
             }
+
             let unsigned = &passed.transaction.unsigned;
             // If the nonce is used, this may be a copy of a transaction that executed long ago.
             if self
@@ -136,6 +142,7 @@ impl Mempool {
             .cloned()
             .collect();
         drop(pool);
+
         let state = self.ledger.state();
         let skipped = |waiting: Transaction| {
             let why = state
@@ -145,6 +152,7 @@ impl Mempool {
         };
         let void: Vec<(Unsigned, Skipped)> = firsts.into_iter().filter_map(skipped).collect();
         drop(state);
+
         for (unsigned, why) in void {
             self.pool()
                 .remove(&(unsigned.sender, unsigned.lane), unsigned.nonce);

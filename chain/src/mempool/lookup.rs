@@ -23,7 +23,9 @@ impl Mempool {
         {
             self.tracker().drop_pending(id, Dropped::Replaced);
         }
-        // A transaction moves from pending to placed, so this order cannot miss it in between.
+
+        // Read the pending state before the position, so that a transaction that enters a block
+        // meanwhile is not missed.
         let (pending, dropped, is_executed) = {
             let tracker = self.tracker();
             (
@@ -43,6 +45,7 @@ impl Mempool {
             }
             _ => {}
         }
+
         Ok(match dropped {
             Some((Dropped::Expired, until)) => view(TransactionState::Expired, Some(until)),
             Some((why, until)) => LookupView {
@@ -59,6 +62,7 @@ impl Mempool {
         let Some(unsigned) = self.batches.find_open(id) else {
             return Ok(view(TransactionState::Unknown, None));
         };
+
         let time = self.ledger.state().head().time;
         let is_nonce_used =
             self.ledger.next_nonce(&(unsigned.sender, unsigned.lane))? > unsigned.nonce;

@@ -77,6 +77,8 @@ impl BatchEntry {
         self.stored && self.done.is_none()
     }
 
+    /// Returns the batch's key in `Tables::open`, or `None` if the batch does not belong in that
+    /// index.
     fn open(&self) -> Option<AccountEntry> {
         self.done.is_none().then_some((self.account, self.turn))
     }
@@ -114,7 +116,7 @@ pub(crate) struct Tables {
 }
 
 impl Tables {
-    /// Updates the indexes when a batch's entry changes from `was` to `is`. `None` means that the batch is
+    /// Updates the indexes when a batch's entry changes. An entry of `None` means that the batch is
     /// not held.
     pub(crate) fn moved(
         &mut self,
@@ -126,6 +128,7 @@ impl Tables {
             |key: fn(&BatchEntry) -> Option<AccountEntry>| (was.and_then(key), is.and_then(key));
         reorder(&mut self.open, digest, both(BatchEntry::open));
         reorder(&mut self.ready, digest, both(BatchEntry::ready));
+
         replace(
             &mut self.due,
             digest,
@@ -142,6 +145,8 @@ impl Tables {
     }
 }
 
+/// Moves a batch from its old account and position to the new ones. `None` means that it is not
+/// queued.
 fn reorder(
     turns: &mut Turns,
     digest: Digest,
@@ -150,6 +155,7 @@ fn reorder(
     if was == is {
         return;
     }
+
     if let Some((account, turn)) = was
         && let Some(own) = turns.get_mut(&account)
     {
@@ -158,11 +164,13 @@ fn reorder(
             turns.remove(&account);
         }
     }
+
     if let Some((account, turn)) = is {
         turns.entry(account).or_default().insert(turn, digest);
     }
 }
 
+/// Moves a batch from its old key to its new key. `None` means that it is not in `table`.
 fn replace<K: Ord>(
     table: &mut BTreeMap<K, Digest>,
     digest: Digest,
@@ -171,6 +179,7 @@ fn replace<K: Ord>(
     if was == is {
         return;
     }
+
     was.iter().for_each(|key| {
         table.remove(key);
     });

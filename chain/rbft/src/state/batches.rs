@@ -80,9 +80,11 @@ impl Batches {
             }
             return Offered::Known;
         }
+
         if full {
             return Offered::Full;
         }
+
         self.hold(digest, account);
         Offered::New
     }
@@ -113,10 +115,12 @@ impl Batches {
         self.held.insert(digest, held);
     }
 
+    /// Modifies the entry of a held batch, and updates the indexes to match.
     fn change(&mut self, digest: &Digest, change: impl FnOnce(&mut BatchEntry)) {
         let Some(held) = self.held.get_mut(digest) else {
             return;
         };
+
         let was = *held;
         change(held);
         self.tables.moved(*digest, Some(&was), Some(held));
@@ -131,6 +135,7 @@ impl Batches {
             held.deadline = deadline;
         });
         let account = self.held.get(digest)?.account;
+
         // The batch may have arrived after its block was committed.
         if let Some(sequence) = self.late.remove(digest) {
             self.mark_committed(digest, sequence);
@@ -144,6 +149,7 @@ impl Batches {
         let Some(held) = self.held.get(digest).filter(|held| held.waits()) else {
             return;
         };
+
         let free = self.reports.count(digest) + 1 >= self.enough && !log.lists(digest);
         if held.free != free {
             self.change(digest, |held| held.free = free);
@@ -171,6 +177,7 @@ impl Batches {
         self.reports.forget(digest);
     }
 
+    /// Whether the batch is on disk.
     pub(crate) fn has(&self, digest: &Digest) -> bool {
         self.held.get(digest).is_some_and(|h| h.stored)
     }
@@ -193,11 +200,13 @@ impl Batches {
                 enough.push(*digest);
             }
         }
+
         for digest in self.reports.trim(seat, limit) {
             if self.reports.count(&digest) + 1 < self.enough {
                 self.change(&digest, |held| held.free = false);
             }
         }
+
         enough
     }
 
@@ -260,7 +269,7 @@ impl Batches {
             .collect()
     }
 
-    /// Prunes the commit sequences of late batches up to a stable checkpoint.
+    /// Forgets the batches that were committed before they were stored, up to a stable checkpoint.
     pub(crate) fn prune_late(&mut self, up_to: Sequence) {
         self.late.retain(|_, sequence| *sequence > up_to);
     }
@@ -321,6 +330,7 @@ impl Batches {
         if self.deadline().is_none_or(|first| first > now) {
             return Vec::new();
         }
+
         let mut overdue = Vec::new();
         for open in self.tables.open.values() {
             let waiting = open
@@ -334,8 +344,10 @@ impl Batches {
                 late.map(|(turn, (place, (digest, held)))| (turn, held.since, *digest, place == 0)),
             );
         }
+
         overdue.sort_unstable();
         overdue.truncate(most);
+
         let mut passed_over = Vec::with_capacity(overdue.len());
         for (_, _, digest, first) in overdue {
             self.change(&digest, |held| {
@@ -355,6 +367,7 @@ impl Batches {
     pub(crate) fn new_epoch(&mut self, enough: usize) {
         self.enough = enough;
         self.reports.clear();
+
         let ready: Vec<Digest> = self
             .tables
             .ready
@@ -417,6 +430,7 @@ impl Batches {
             let free = self.reports.count(digest) + 1 >= self.enough && !is_taken(digest);
             tables.moved(*digest, None, Some(&BatchEntry { free, ..*held }));
         }
+
         if tables == self.tables {
             return self.reports.recount();
         }

@@ -14,6 +14,7 @@ pub(crate) struct Checkpoints {
     states: BTreeMap<Sequence, Digest>,
     /// Blocks between the boundaries at which the ledger takes a checkpoint.
     requested: BTreeSet<Sequence>,
+    /// The highest certified checkpoint that execution has not reached.
     ahead: Option<Certificate>,
     diverged: bool,
 }
@@ -43,6 +44,7 @@ impl Checkpoints {
                 }
                 !votes.is_empty()
             });
+
             if self
                 .votes
                 .range(sequence.next()..)
@@ -51,6 +53,7 @@ impl Checkpoints {
                 return None;
             }
         }
+
         Some(
             *self
                 .votes

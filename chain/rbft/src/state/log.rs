@@ -25,6 +25,7 @@ pub(crate) struct Slot {
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     slots: BTreeMap<Sequence, Slot>,
+    /// Index from each batch to the sequences whose proposals list it.
     listed: Listed,
     /// Sequences that have changed and may be able to advance.
     touched: BTreeSet<Sequence>,
@@ -76,6 +77,7 @@ impl Log {
         before
             .iter()
             .for_each(|before| self.listed.remove(before, sequence));
+
         self.listed.add(&proposal, sequence);
         slot.proposal = Some((digest, proposal));
         self.touched.insert(sequence);
@@ -91,6 +93,7 @@ impl Log {
         } else {
             &mut slot.prepares
         };
+
         self.touched.insert(sequence);
         *votes.entry(vote.seat).or_insert(vote)
     }

@@ -33,7 +33,9 @@ pub(crate) struct Recovery {
     /// Seed for nonces. It is never sent.
     secret: Nonce,
     nonces: u64,
+    /// Validators that have sent a message from a later epoch.
     later: BTreeSet<Seat>,
+    /// Whether the peers have been asked about a gap since the last executed block.
     has_looked: bool,
 }
 
@@ -46,6 +48,7 @@ impl Recovery {
     /// Returns a new nonce that peers cannot predict.
     pub(crate) fn nonce(&mut self) -> Nonce {
         self.nonces += 1;
+
         let mut hasher = blake3::Hasher::new();
         hasher.update(b"wmall.rbftnonce1");
         hasher.update(&self.secret.0.to_le_bytes());
@@ -103,8 +106,8 @@ impl Recovery {
         }
     }
 
-    /// Records that a validator sent a message from a later epoch. Returns true, and resets the count, if
-    /// more than `faulty` have and no recovery request is pending.
+    /// Records that a validator sent a message from a later epoch. Returns true, and resets the
+    /// count, if more than `faulty` validators have done so and no recovery request is pending.
     pub(crate) fn is_behind(&mut self, seat: Seat, faulty: usize) -> bool {
         self.later.insert(seat);
         let is_behind = !self.is_asking() && self.later.len() > faulty;

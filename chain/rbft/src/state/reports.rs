@@ -28,6 +28,7 @@ impl Reports {
         if let Some(before) = seats.insert(seat, self.count) {
             own.remove(&before);
         }
+
         own.insert(self.count, digest);
         seats.len()
     }
@@ -40,6 +41,7 @@ impl Reports {
         let many = own.len().saturating_sub(limit);
         let oldest = std::iter::from_fn(|| own.pop_first());
         let oldest: Vec<Digest> = oldest.take(many).map(|(_, digest)| digest).collect();
+
         for digest in &oldest {
             if let Some(seats) = self.of_batch.get_mut(digest) {
                 seats.remove(&seat);
@@ -48,6 +50,7 @@ impl Reports {
                 }
             }
         }
+
         oldest
     }
 
@@ -104,6 +107,7 @@ impl Reports {
             own.iter()
                 .map(move |(order, digest)| (*seat, *order, *digest))
         });
+
         let mut by_batch: Vec<_> = by_batch.collect();
         by_batch.sort_unstable();
         if by_batch.iter().copied().eq(by_seat) {

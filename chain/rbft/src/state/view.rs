@@ -33,7 +33,10 @@ pub(crate) enum Phase {
 pub(crate) struct PresentView {
     phase: Phase,
     changes: ViewChanges,
+    /// The sequence after which the view's proposals start.
     begun_at: Sequence,
+    /// Number of times that the view timeout is doubled. Rises with each view change, and falls
+    /// with progress.
     failed: u32,
     /// When the first `ViewChange` for a later view arrived while this view was active.
     wished_away: Option<Time>,
@@ -52,6 +55,7 @@ impl PresentView {
         let failed = 0;
         let wished_away = None;
         let followed = (0, Time(0));
+
         Self {
             phase,
             changes: ViewChanges::new(view),
@@ -85,6 +89,7 @@ impl PresentView {
         let high = member.high_water_mark();
         let within = low < vote.vote.sequence
             && (vote.vote.sequence <= high || injected!(member, UnboundedLog));
+
         epoch && vote.vote.view == member.view() && self.is_active() && within
     }
 
@@ -120,6 +125,7 @@ impl PresentView {
                 .request_timeout_ms
                 .saturating_mul(PATIENCE_RESET_AFTER),
         );
+
         if forgotten <= now {
             0
         } else {

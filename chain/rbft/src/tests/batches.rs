@@ -12,21 +12,25 @@ fn a_batch_is_held_on_the_account_of_who_sent_it() {
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
     let offer = |batches: &mut Batches, n, account| batches.offer(digest(n), account, 2);
-    // Batches that b forwards for a do not count against a's quota.
+
+    // Batches that `b` forwards for `a` do not count against the quota of `a`.
     assert_eq!(offer(&mut batches, 0, Account::Forwarded(b)), Offered::New);
     assert_eq!(offer(&mut batches, 1, Account::Forwarded(b)), Offered::New);
     assert_eq!(offer(&mut batches, 2, Account::Forwarded(b)), Offered::Full);
     assert_eq!(offer(&mut batches, 3, Account::Made(a)), Offered::New);
     assert_eq!(offer(&mut batches, 4, Account::Made(b)), Offered::New);
+
     // A proposed batch is accepted over quota, and kept until the view ends.
     batches.lend(digest(2));
     assert_eq!(batches.lent(), [], "it is not on disk");
     batches.stored(&digest(2), Time(0), Time(1));
     assert_eq!(batches.lent(), [digest(2)]);
     batches.give_back(&digest(2));
+
     // A committed batch frees its quota.
     batches.mark_executed(&digest(0), Sequence(1));
     assert_eq!(offer(&mut batches, 2, Account::Forwarded(b)), Offered::New);
+
     // A batch accepted only for a proposal stays once it is charged to a validator's account.
     batches.lend(digest(5));
     batches.stored(&digest(5), Time(0), Time(1));
@@ -49,12 +53,14 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
         );
         batches.stored(&digest(n), Time(0), Time(10));
     }
+
     let overdue = |batches: &mut Batches, now: u64, most: usize| -> Vec<(u8, bool)> {
         let all = batches.overdue(Time(now), Time(now + 10), most);
         all.into_iter()
             .map(|(digest, passed_over)| (digest.0[0], passed_over))
             .collect()
     };
+
     assert_eq!(overdue(&mut batches, 9, 9), []);
     // Round-robin over the accounts; the rest follow in the next call.
     assert_eq!(
@@ -62,8 +68,10 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
         [(0, false), (3, false), (1, false)]
     );
     assert_eq!(overdue(&mut batches, 10, 3), [(2, false)]);
+
     batches.mark_executed(&digest(0), Sequence(1));
-    // a's second batch has only just become the oldest. b's batch was the oldest both times.
+    // The second batch of `a` has only just become the oldest. The batch of `b` was the oldest both
+    // times.
     assert_eq!(
         overdue(&mut batches, 20, 9),
         [(1, false), (3, true), (2, false)]
@@ -72,6 +80,7 @@ fn primary_is_blamed_only_for_the_oldest_batch_of_an_account() {
         overdue(&mut batches, 30, 9),
         [(1, true), (3, true), (2, false)]
     );
+
     // A new view restarts all timeouts.
     batches.restart_timeouts(Time(40));
     assert_eq!(
@@ -86,11 +95,14 @@ fn what_is_committed_takes_no_room_among_the_reports() {
     let mut batches = Batches::new(2);
     let digest = |n: u8| Digest([n; 32]);
     assert_eq!(batches.offer(digest(0), Account::Found, 9), Offered::New);
+
     batches.report(Seat(1), &[0, 1, 2].map(digest), 2);
     let known = |batches: &Batches| [0, 1, 2, 3].map(|n| batches.reports(&digest(n)));
     assert_eq!(known(&batches), [0, 1, 1, 0], "the oldest is gone");
+
     batches.report(Seat(1), &[1, 3].map(digest), 2);
     assert_eq!(known(&batches), [0, 1, 0, 1], "said again is new");
+
     batches.mark_executed(&digest(0), Sequence(1));
     batches.report(Seat(1), &[digest(0)], 2);
     assert_eq!(
@@ -98,6 +110,7 @@ fn what_is_committed_takes_no_room_among_the_reports() {
         [0, 1, 0, 1],
         "nobody cares for what is committed"
     );
+
     // This replica counts itself as soon as the batch is on disk, also after a restart.
     batches.found(digest(2), None, Time(0), Time(1));
     assert_eq!(known(&batches), [0, 1, 1, 1]);
@@ -109,6 +122,7 @@ fn executed_batch_keeps_its_first_sequence() {
     let mut batches = Batches::new(2);
     let digest = Digest([1; 32]);
     batches.found(digest, None, Time(0), Time(1));
+
     for at in 7..20 {
         batches.mark_executed(&digest, Sequence(at));
     }
@@ -116,7 +130,8 @@ fn executed_batch_keeps_its_first_sequence() {
         (batches.over(Sequence(6)), batches.over(Sequence(7))),
         (vec![], vec![digest])
     );
-    // Unless the batch is committed again in a later block.
+
+    // The sequence does advance if the batch is committed again in a later block.
     batches.committed(&Proposal {
         batches: vec![digest],
         ..Proposal::null(Epoch(0), Sequence(12))

@@ -13,12 +13,14 @@ fn batches_share_a_block_while_the_pipeline_is_full() {
             ..Config::default()
         };
         cluster.start();
+
         let batch = |n: u8| Batch::sign(&CHAIN, cluster.keys[2], vec![n], &signer(2));
         cluster.run(
             (0..9)
                 .map(|n| (2, Input::Submit(batch(n))))
                 .collect::<Vec<_>>(),
         );
+
         let blocks = cluster.disks[1].committed.range(Sequence(1)..);
         assert_eq!(
             blocks
@@ -44,6 +46,7 @@ fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come()
     for seat in [0, 1, 3] {
         replica.batches.report(Seat(seat), &batches, 9);
     }
+
     let proposal = Proposal {
         batches,
         ..Proposal::null(Epoch(0), Sequence(1))
@@ -51,6 +54,7 @@ fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come()
     replica
         .propose_handler()
         .put(proposal.digest(&CHAIN), proposal);
+
     let holders_asked = |replica: &mut Rbft| -> Vec<To> {
         replica.member.outputs().clear();
         replica.member.advance_to(replica.member.now().plus(1000));
@@ -64,10 +68,12 @@ fn a_replica_that_is_behind_asks_one_holder_after_the_other_while_batches_come()
         };
         replica.member.outputs().iter().filter_map(asked).collect()
     };
+
     assert_eq!(
         [(); 3].map(|()| holders_asked(&mut replica).len()),
         [1, 2, 3]
     );
+
     let asked = coming.map(|batch| {
         replica.batch_handler().take(key(1), batch.digest(), batch);
         holders_asked(&mut replica)

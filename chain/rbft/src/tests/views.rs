@@ -21,6 +21,7 @@ fn a_view_begins_only_with_what_its_primary_has() {
         proposal: proposal.clone(),
         certificate: checkpoint(1),
     };
+
     let request_view = |seat: u16, prepared: Vec<Prepared>| {
         let view = View(3);
         let seat = Seat(seat);
@@ -34,11 +35,13 @@ fn a_view_begins_only_with_what_its_primary_has() {
             signature,
         }
     };
+
     let waits = || {
         let mut replica = alone(10, Durable::new(set(4)), None);
         replica.recovery.end();
         replica.change_view(View(3), ViewCause::Standstill);
         replica.member.outputs().clear();
+
         replica.take_view_change(&key, request_view(0, vec![prepared.clone()]));
         replica.take_view_change(&key, request_view(1, Vec::new()));
         let out: Vec<&str> = replica.member.outputs().iter().map(name).collect();
@@ -49,10 +52,12 @@ fn a_view_begins_only_with_what_its_primary_has() {
         );
         replica
     };
+
     let begun = |replica: &Rbft| -> Option<Vec<u16>> {
         let new_view = replica.member.durable().new_view.as_ref()?;
         Some(new_view.changes.iter().map(|c| c.seat.0).collect())
     };
+
     // Another quorum does not need the batch.
     let mut replica = waits();
     replica.take_view_change(&key, request_view(2, Vec::new()));
@@ -61,6 +66,7 @@ fn a_view_begins_only_with_what_its_primary_has() {
         (Some(vec![1, 2, 3]), true)
     );
     assert_eq!(replica.log.len(), 0);
+
     // Messages with the latest checkpoint are preferred. They must be sorted by validator index, or the
     // backups would reject the `NewView`.
     let mut replica = waits();
@@ -74,11 +80,14 @@ fn a_view_begins_only_with_what_its_primary_has() {
         Some(vec![0, 1, 2]),
         "what is below the checkpoint nobody needs"
     );
-    // Or the batch does arrive, and is accepted although its sender's account is full.
+
+    // The view also starts if the batch arrives. The batch is accepted although its sender's
+    // account is full.
     let mut replica = waits();
     replica.member.config_mut().batches_per_seat = 0;
     replica.batch_handler().take(key, digest, batch);
     assert_eq!(begun(&replica), None, "it is not on disk yet");
+
     replica.step(Time(1000), Input::BatchStored { digest, done: true });
     assert_eq!(
         (begun(&replica), replica.present.is_active()),
@@ -106,6 +115,7 @@ fn a_view_has_no_votes_below_where_it_begins() {
             signature,
         }
     };
+
     let epoch = set(4).epoch();
     let view = View(1);
     let signature = [0; 64];
@@ -119,6 +129,7 @@ fn a_view_has_no_votes_below_where_it_begins() {
         (replica.view(), replica.stable(), replica.log.len()),
         (View(1), Sequence(0), 0)
     );
+
     let vote = checkpoint(1).vote;
     for sequence in [1, 40, 41].map(Sequence) {
         let vote = Vote {
@@ -134,18 +145,20 @@ fn a_view_has_no_votes_below_where_it_begins() {
     assert_eq!(replica.log.len(), 0);
 }
 
-/// A replica that mistakenly moves to a later view alone never votes in an earlier view again. The others
-/// join it after a while, so that it is not missing until the next primary fails. They wait longer the next
-/// time, unless that is much later.
+/// A replica that mistakenly moves to a later view alone never votes in an earlier view again. The
+/// other replicas join it after a delay, or they would lack its votes until the next primary fails.
+/// The delay doubles each time, and resets after a long quiet period.
 #[test]
 fn lone_view_change_is_joined_after_a_delay() {
     let mut cluster = Cluster::new();
     cluster.start();
     let timeout = cluster.config.request_timeout_ms;
+
     for (view, (quiet, patience)) in (1..).zip([(0, 5), (0, 10), (0, 20), (320, 5), (0, 10)]) {
         cluster.now += quiet * timeout;
         cluster.run((0..4).map(|n| (n, Input::Tick)));
         cluster.replicas[3].change_view(View(view), ViewCause::Standstill);
+
         let until = cluster.now + patience * timeout;
         let views = |cluster: &Cluster| {
             cluster
@@ -164,10 +177,12 @@ fn lone_view_change_is_joined_after_a_delay() {
             cluster.now += cluster.config.resend_ms;
             cluster.run((0..4).map(|n| (n, Input::Tick)));
         }
+
         cluster.now += cluster.config.resend_ms;
         cluster.run((0..4).map(|n| (n, Input::Tick)));
         assert_eq!(views(&cluster), [view; 4]);
         assert!(cluster.replicas.iter().all(|r| r.doing() == "active"));
+
         let batch = Batch::sign(
             &CHAIN,
             cluster.keys[3],
