@@ -14,7 +14,8 @@ use crate::views::PlaceView;
 pub enum Feed {
     /// The transactions and scheduled actions that concern this account, with its balances.
     Account(Hex),
-    /// Those that issued or burnt units of this asset or moved them through POINT's basket, with its supply as the balance.
+    /// The transactions and scheduled actions that issued or burnt this asset, or moved it through
+    /// POINT's basket. The balance is the asset's supply.
     Supply(u32),
     /// The transactions that posted a rate or a fee mode for this asset.
     Rates(u32),
@@ -24,9 +25,9 @@ pub enum Feed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
-    /// It rose.
+    /// The balance rose.
     In,
-    /// It fell.
+    /// The balance fell.
     Out,
 }
 
@@ -52,7 +53,7 @@ pub struct ChangeView {
     pub asset: u32,
     /// Whether the balance rose or fell.
     pub direction: Direction,
-    /// By how many units.
+    /// The size of the change, in the asset's smallest unit.
     #[serde(with = "Decimal")]
     pub units: u64,
     /// The balance afterwards. Null if the index lags, or if more than a million entries are newer.

@@ -1,4 +1,4 @@
-//! Amounts as people write them, with an asset's decimals.
+//! Parses and formats decimal amounts such as `2.50`, given an asset's number of decimals.
 
 pub use wmall_chain_runtime::show_amount;
 
@@ -6,6 +6,7 @@ pub use wmall_chain_runtime::show_amount;
 pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
     let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     let width = usize::from(decimals);
+
     let why = if text.contains(',') {
         format!(
             "{text:?} has a comma, which is ambiguous between thousands and decimals; write 1000 or 2.50"

@@ -1,4 +1,5 @@
-//! Transactions, receipts and events as JSON that applications can read. It carries no proof.
+//! Transactions, receipts and events decoded to JSON for applications. The decoded forms carry no
+//! proof.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,7 @@ use wmall_ledger::{Event, Receipt, Transaction};
 pub struct DecodedView {
     /// The transaction. Null for a scheduled action.
     pub transaction: Option<DecodedTransaction>,
-    /// Its result.
+    /// The result of the transaction or scheduled action.
     pub receipt: DecodedReceipt,
 }
 
@@ -45,7 +46,7 @@ pub struct DecodedTransaction {
     pub action: Value,
     /// The action in words.
     pub summary: String,
-    /// The action as a sentence in parts. Absent in older releases.
+    /// The action as a structured sentence. Absent in older releases.
     #[serde(default)]
     pub description: Option<Message>,
 }
@@ -89,6 +90,7 @@ impl DecodedView {
         let name = (code != 0).then(|| result_code(code).name.into());
         let reason = (code != 0).then(|| explain(code));
         let events = receipt.events.iter().map(Into::into).collect();
+
         Self {
             transaction: transaction.map(Into::into),
             receipt: DecodedReceipt {

@@ -11,7 +11,7 @@ use wmall_ledger::{BadGenesis, BadParameters, Genesis};
 pub struct GenesisFiles(GenesisDirectory);
 
 impl GenesisFiles {
-    /// Creates a handle for the directory `folder`, without accessing it.
+    /// Creates a handle for a genesis directory, without accessing the disk.
     pub fn new(folder: &Path) -> Self {
         Self(GenesisDirectory::new(folder))
     }
@@ -42,7 +42,7 @@ impl GenesisFiles {
         self.0.add(key, address)
     }
 
-    /// Copies the genesis to the new directory `folder`. The copy is renamed into place once it is complete.
+    /// Copies the genesis to a new directory. The copy is renamed into place once it is complete.
     pub fn copy_to(&self, folder: &Path) -> Result<(), FileError> {
         self.0.copy_to(folder)
     }
@@ -109,6 +109,7 @@ mod tests {
         let text = toml::to_string(&file).unwrap();
         let read = |text: &str| toml::from_str::<ChainFile>(text).map_err(|e| e.to_string());
         assert_eq!(read(&text), Ok(file.clone()));
+
         for (written, former) in [
             ("segment_bytes = \"64MiB\"", "segment_bytes = 67108864"),
             ("segment_age = \"1h\"", "segment_ms = 3600000"),
@@ -117,6 +118,7 @@ mod tests {
             assert!(text.contains(written), "{text}");
             assert_eq!(read(&text.replace(written, former)), Ok(file.clone()));
         }
+
         assert!(
             read(&text.replace("256KiB", "4GiB"))
                 .unwrap_err()
@@ -136,6 +138,7 @@ mod tests {
         let path = directory.path().join(CHAIN);
         let sections = serde_json::json!({ "ledger": { "restricted": 1 }, "council": { "permits": [keys[2].account().address()] } });
         let sections: Sections = serde_json::from_value(sections).unwrap();
+
         files
             .create_with(
                 &ChainFile {
@@ -147,10 +150,12 @@ mod tests {
             .unwrap();
         keys.iter()
             .for_each(|key| drop(files.add(key, "v:7600").unwrap()));
+
         assert_eq!(
             (files.load().unwrap().protocol(), files.sections().unwrap()),
             (2, sections)
         );
+
         let text = fs::read_to_string(&path).unwrap();
         for (changed, error) in [
             ("restricted = 0", "signature"),
@@ -164,7 +169,7 @@ mod tests {
     #[test]
     fn a_later_protocol_is_written_as_an_upgrade_of_protocol_3() {
         let keys = [(); 4].map(|()| KeyFile::generate().unwrap());
-        // The last one stands for a chain that a future release creates.
+        // The last protocol in the range simulates a chain created by a future release.
         for protocol in 3..=wmall_ledger::NEWEST_PROTOCOL + 1 {
             let directory = tempfile::tempdir().unwrap();
             let files = GenesisFiles::new(directory.path());
@@ -176,10 +181,12 @@ mod tests {
                 .unwrap();
             keys.iter()
                 .for_each(|key| drop(files.add(key, "v:7600").unwrap()));
+
             let genesis = files.load().unwrap();
             let sections = files.sections().unwrap();
             assert_eq!(genesis.protocol(), 3);
             assert!(sections.values().all(|section| section.is_empty()));
+
             let writes = launch(&genesis, &sections, &BTreeMap::new()).unwrap();
             let state =
                 BTreeMap::from_iter(writes.into_iter().map(|(key, value)| (key, value.unwrap())));
@@ -194,6 +201,7 @@ mod tests {
                 launch(&genesis, &Sections::new(), &state).is_ok(),
                 protocol == 3
             );
+
             let path = directory.path().join(CHAIN);
             fs::write(
                 &path,
@@ -215,6 +223,7 @@ mod tests {
             files.create(&chain(&keys)).unwrap();
             files
         });
+
         for (i, key) in keys.iter().enumerate() {
             chains[0].add(key, &format!("v{i}:7600")).unwrap();
         }
@@ -222,15 +231,18 @@ mod tests {
             matches!(chains[1].load(), Err(GenesisError::Genesis(_))),
             "too few validators"
         );
+
         for (i, key) in keys.iter().enumerate().rev() {
             chains[1].add(key, &format!("v{i}:7600")).unwrap();
         }
         let [one, other] = chains.each_ref().map(|files| files.load().unwrap());
         assert_eq!(one.id(), other.id());
+
         assert!(
             chains[0].add(&keys[0], "elsewhere:1").is_err(),
             "a validator is added once"
         );
+
         // A successor has a different chain id, and cannot be expressed in format version 1.
         let predecessor = Predecessor {
             chain: one.id().0.0,
@@ -254,6 +266,7 @@ mod tests {
             .state()
             .is_err()
         );
+
         let archived = Genesis {
             version: 3,
             archive: Some(ArchiveRule::default()),
@@ -272,6 +285,7 @@ mod tests {
             .state()
             .is_err()
         );
+
         // A validator's signature is valid for only one `chain.toml`.
         let path = folders[0].path().join(CHAIN);
         let text = fs::read_to_string(&path)

@@ -14,7 +14,8 @@ pub struct MemberSecret([u8; 32]);
 impl MemberSecret {
     /// Derives the secret from a merchant's key.
     pub fn of(key: &KeyFile) -> Self {
-        // The ids of all cards depend on the secret, so it outlasts a rotation of the key.
+        // Card ids depend on the secret, so derive it from the original key: it must not change
+        // when the key is rotated.
         let seed = key
             .lineage()
             .last()
@@ -42,12 +43,12 @@ impl MemberSecret {
         blake3::derive_key("wmall 2026 member fingerprint v1", &self.0)
     }
 
-    /// Returns what the chain sees of a member number, after [`normalise_id`].
+    /// Returns the on-chain id of a member number: its keyed hash, after [`normalise_id`].
     pub fn member(&self, number: &str) -> MemberId {
         self.exact_member(normalise_id(number))
     }
 
-    /// Like [`Self::member`], for the text as it is.
+    /// Like [`Self::member`], but does not normalise `number`.
     pub fn exact_member(&self, number: &str) -> MemberId {
         MemberId(
             blake3::keyed_hash(&self.0, number.as_bytes())
@@ -59,11 +60,13 @@ impl MemberSecret {
     }
 }
 
-/// Removes what spreadsheets add to a member number or a reference: `1001.0`, `'1001` and `="1001"` are all `1001`.
+/// Strips spreadsheet formatting from a member number or a reference: `1001.0`, `'1001` and
+/// `="1001"` all become `1001`.
 pub fn normalise_id(text: &str) -> &str {
     // Files add byte order marks, and barcode scanners add separators.
     let is_padding = |c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{1c}'..='\u{1f}');
     let text = text.trim_matches(is_padding);
+
     let text = text
         .strip_prefix("=\"")
         .and_then(|rest| rest.strip_suffix('"'))
@@ -72,6 +75,7 @@ pub fn normalise_id(text: &str) -> &str {
         .strip_prefix('\'')
         .unwrap_or(text)
         .trim_matches(is_padding);
+
     let is_whole = |(whole, zeros): &(&str, &str)| {
         !whole.is_empty()
             && whole.bytes().all(|byte| byte.is_ascii_digit())

@@ -42,6 +42,7 @@ fn error(code: ApiCode) -> Value {
 }
 
 impl Document {
+    /// Describes a parameter of type `T`, which is required unless `T` is an `Option`.
     fn parameter<T: JsonSchema>(&mut self, name: &str, example: impl Into<Value>) -> Parameter {
         let required = !T::schema_name().starts_with("Nullable");
         (
@@ -50,6 +51,7 @@ impl Document {
         )
     }
 
+    /// Adds a method that returns `T`, and returns its descriptor so that the caller can amend it.
     fn method<T: JsonSchema>(
         &mut self,
         name: &str,
@@ -61,6 +63,7 @@ impl Document {
             .iter()
             .map(|(about, value)| json!({ "name": about["name"], "value": value }))
             .collect();
+
         self.methods.push_mut(json!({
             "name": format!("chain_{name}"),
             "summary": summary,
@@ -84,6 +87,7 @@ impl Document {
             format!("{summary} Needs a WebSocket, and returns the id of the subscription.");
         self.method::<u64>(&format!("subscribe{subject}"), parameters, &[], &summary)["x-notification"] =
             json!({ "method": format!("chain_{notification}"), "result": schema });
+
         let id = self.parameter::<u64>("subscription", 1);
         self.method::<bool>(
             &format!("unsubscribe{subject}"),
@@ -99,24 +103,32 @@ fn add_transaction_methods(all: &mut Document, id: &Parameter) {
     let summary = "Submits up to 100 signed transactions to the mempool, and returns one result for each. Acceptance does \
                    not guarantee execution.";
     all.method::<Vec<Submitted>>("submit", &[&transactions], &[OutOfBounds], summary);
+
     let until = all.parameter::<Stage>("until", "final");
     let timeout = all.parameter::<u64>("timeout_ms", 100);
     let summary = "Waits until a transaction reaches the given stage, for at most 60 seconds.";
     all.method::<TransactionView>("wait", &[id, &until, &timeout], &[Timeout], summary);
+
     let summary = "Returns a recent transaction with its stage and result, and a proof of its receipt if it is final.";
     all.method::<TransactionView>("transaction", &[id], &[NotFound], summary);
+
     let summary = "Returns an executed transaction and its receipt as JSON.";
     all.method::<DecodedView>("receipt", &[id], &[NotFound, Pending], summary);
+
     let summary = "Reports whether a transaction is pending, ordered, final, dropped, expired or unknown at this validator.";
     all.method::<LookupView>("lookup", &[id], &[], summary);
+
     let summary = "Returns a proof that a transaction is in a committed block. Available only until it is final.";
     all.method::<Bytes>("orderProof", &[id], &[NotFound], summary);
+
     let draft = all.parameter::<Bytes>("transaction", "AQ==");
     let summary = "Simulates a transaction against the current state and returns its fee and result code. Signatures are \
                    not verified.";
     all.method::<EstimateView>("estimate", &[&draft], &[OutOfBounds], summary);
+
     let summary = "Like `chain_estimate`, and adds a human-readable reason for a failure.";
     all.method::<SimulationView>("simulate", &[&draft], &[OutOfBounds], summary);
+
     let summary = "Like `chain_simulate`, and adds the name, hint and data of a failure.";
     all.method::<PreviewView>("preview", &[&draft], &[OutOfBounds], summary);
 }
@@ -126,28 +138,37 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     let summary = "Returns an account's nonces and up to 1,000 balances. Pass the result's `next` as `after` for the next \
                    page.";
     all.method::<AccountView>("account", &[id, &after], &[], summary);
+
     let summary = "Returns a proof of all balances of an account that holds at most 10,000 assets.";
     all.method::<ProofView>("accountProof", &[id], &[NotFound, OutOfBounds], summary);
+
     let from = all.parameter::<Option<Hex>>("from", Value::Null);
     let summary = "Returns a proof of up to 4,096 state entries of an account, starting at the state key `from`.";
     all.method::<ProofView>("accountPage", &[id, &from], &[NotFound], summary);
+
     let asset = all.parameter::<Option<u32>>("asset", 0);
     let summary = "Returns a proof of an account's balance of one asset, or of its keys and nonces without an asset.";
     all.method::<ProofView>("entryProof", &[id, &asset], &[NotFound], summary);
+
     let summary = "Returns an account's encoded holding of one asset, or of all, as inherited from the predecessor chain.";
     all.method::<Vec<Bytes>>("inheritedHoldings", &[id, &asset], &[OutOfBounds], summary);
+
     let summary = "Returns a page of all inherited balances. Pass the result's `next` as `from` for the next page.";
     all.method::<InheritedBalancesView>("inheritedBalances", &[&from], &[], summary);
+
     let summary = "Returns the encoded checkpoint of the predecessor chain from which this chain starts, or null.";
     all.method::<Option<Bytes>>("inheritedCheckpoint", &[], &[], summary);
+
     let key = all.parameter::<Hex>("key", id.1.clone());
     let summary = "Returns a proof of the value at any state key, such as a table entry, or that the key is absent.";
     all.method::<ProofView>("stateProof", &[&key], &[NotFound], summary);
+
     let module = all.parameter::<String>("module", "issuers");
     let query = all.parameter::<Value>("query", json!({ "symbol": "POINTS" }));
     let summary =
         "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
     all.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
+
     let asset = all.parameter::<u32>("asset", 0);
     let after = all.parameter::<Option<Hex>>("after", Value::Null);
     all.method::<crate::views::HoldersView>(
@@ -156,6 +177,7 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
         &[],
         "Returns up to 1,000 holders of an asset.",
     );
+
     all.method::<ValidatorsView>(
         "validators",
         &[],
@@ -198,6 +220,7 @@ fn add_history_methods(all: &mut Document) {
     let height = all.parameter::<Option<u64>>("height", 1);
     let summary = "Returns the block at a height, or the latest block if the height is omitted.";
     all.method::<BlockView>("block", &[&height], &[NotFound], summary);
+
     let height = all.parameter::<u64>("height", 1);
     all.method::<Bytes>(
         "blockProof",
@@ -205,6 +228,7 @@ fn add_history_methods(all: &mut Document) {
         &[NotFound],
         "Returns a complete final block with its proof.",
     );
+
     let from = all.parameter::<u64>("from", 1);
     let limit = all.parameter::<u32>("limit", 10);
     let summary = "Returns up to 100 consecutive blocks, starting at a height.";
@@ -214,9 +238,11 @@ fn add_history_methods(all: &mut Document) {
         &[&from],
         "Streams final blocks without gaps.",
     );
+
     let ends = all.parameter::<Option<u64>>("ends", Value::Null);
     let summary = "Returns the last checkpoint of epoch `ends`, or the latest stable checkpoint if it is omitted.";
     all.method::<Bytes>("checkpoint", &[&ends], &[NotFound], summary);
+
     let of = all.parameter::<Subject>("of", json!({ "topic": "invoices" }));
     let from = all.parameter::<PlaceView>("from", json!(PlaceView::default()));
     let summary = "Returns up to 100 final transactions of an account or topic, starting at a position. Requires a \
@@ -227,11 +253,13 @@ fn add_history_methods(all: &mut Document) {
         &[&of, &from],
         "Streams a history without gaps.",
     );
+
     let of = all.parameter::<Feed>("of", json!({ "supply": 0 }));
     let filter = all.parameter::<ActivityFilter>("filter", json!({ "direction": "in" }));
     let summary = "Returns up to 100 final entries of a feed, newest first, with running balances. Requires a validator \
                    with a transaction index.";
     all.method::<ActivityView>("activity", &[&of, &filter, &limit], &[], summary);
+
     all.method::<Bytes>(
         "genesis",
         &[],
@@ -249,14 +277,17 @@ pub fn openrpc() -> Value {
         schemas: settings.into_generator(),
         methods: Vec::new(),
     };
+
     all.method::<StatusView>("status", &[], &[], "Returns this validator's status.");
     let id = all.parameter::<Hex>("id", "5a".repeat(32));
     add_transaction_methods(&mut all, &id);
     add_state_methods(&mut all, &id);
     add_history_methods(&mut all);
+
     let summary =
         "Returns this validator's settings, metrics and recent log lines. Operators only.";
     all.method::<ReportView>("report", &[], &[Denied], summary);
+
     let key = all.parameter::<String>("key", "log.filter");
     let value = all.parameter::<String>("value", "info");
     let summary = "Changes a setting until the validator restarts or reloads its configuration. Operators only.";
@@ -266,7 +297,9 @@ pub fn openrpc() -> Value {
         &[Denied, OutOfBounds],
         summary,
     );
+
     all.method::<Value>("discover", &[], &[], "Returns this OpenRPC document.");
+
     let modules = wmall_chain_runtime::schemas(&mut all.schemas);
     json!({
         "openrpc": "1.3.2",
@@ -288,6 +321,7 @@ mod tests {
         let document = openrpc();
         let text = document.to_string();
         let methods = document["methods"].as_array().unwrap();
+
         let named: BTreeSet<&str> = methods
             .iter()
             .map(|m| m["name"].as_str().unwrap().strip_prefix("chain_").unwrap())
@@ -297,6 +331,7 @@ mod tests {
             .flat_map(|mark| include_str!("rpc.rs").split(*mark).skip(1));
         let there: BTreeSet<&str> = source.map(|rest| rest.split_once('"').unwrap().0).collect();
         assert_eq!(named, there);
+
         for reference in text.split("\"#/components/schemas/").skip(1) {
             let name = reference.split_once('"').unwrap().0;
             assert!(
@@ -304,6 +339,7 @@ mod tests {
                 "{name} has no schema"
             );
         }
+
         let block = methods
             .iter()
             .find(|method| method["name"] == "chain_block")

@@ -44,8 +44,8 @@ pub trait ChainApi {
     #[method(name = "transaction")]
     async fn transaction(&self, id: Hex) -> RpcResult<TransactionView>;
 
-    /// Returns an executed transaction and its receipt as JSON. Fails with [`ApiCode::Pending`] while it waits, and
-    /// with [`ApiCode::NotFound`] if it is unknown.
+    /// Returns an executed transaction and its receipt as JSON. Fails with [`ApiCode::Pending`] if
+    /// the transaction has not executed yet, and with [`ApiCode::NotFound`] if it is unknown.
     #[method(name = "receipt")]
     async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
         Err(unsupported(id))
@@ -119,8 +119,8 @@ pub trait ChainApi {
         Err(unsupported((id, asset)))
     }
 
-    /// Returns a page of the balances that all accounts have inherited, from the state key `from` on. It needs an
-    /// auditor's token, and has no proof.
+    /// Returns a page of all accounts' inherited balances, starting at the state key `from`.
+    /// Requires an auditor's token. The result has no proof.
     #[method(name = "inheritedBalances")]
     async fn inherited_balances(&self, from: Option<Hex>) -> RpcResult<InheritedBalancesView> {
         Err(unsupported(from))

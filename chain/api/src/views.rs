@@ -144,7 +144,7 @@ pub struct SimulationView {
     pub reason: Option<String>,
 }
 
-/// A simulation whose failure programs can act on.
+/// The result of a simulation, with machine-readable details of a failure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct PreviewView {
@@ -160,12 +160,13 @@ pub struct PreviewView {
 }
 
 impl PreviewView {
-    /// Adds the name and the hint of the result code.
+    /// Builds a preview from `simulation`, adding the result code's name and hint if it failed.
     pub fn new(simulation: SimulationView, details: Option<Message>) -> Self {
         let failure = (simulation.code != 0).then(|| result_code(simulation.code));
         let (name, hint) = failure
             .map(|result| (result.name.into(), result.hint.into()))
             .unzip();
+
         Self {
             details: details.filter(|_| name.is_some()),
             simulation,
@@ -342,7 +343,7 @@ pub struct HistoryView {
 pub struct HolderView {
     /// Id of the account.
     pub account: Hex,
-    /// Its units after the last executed block.
+    /// The balance after the last executed block, in the asset's smallest unit.
     #[serde(with = "Decimal")]
     pub balance: u64,
 }

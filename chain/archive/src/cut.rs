@@ -34,6 +34,7 @@ pub fn turn_delay_ms(first: Sequence, seat: u16, size: usize, checkpoint_interva
     let size = (size as u64).max(1);
     let number = first.0.checked_div(checkpoint_interval).unwrap_or(0);
     let ahead = size.saturating_sub(number.checked_rem(size).unwrap_or(0));
+
     let turn = ahead
         .saturating_add(u64::from(seat))
         .checked_rem(size)

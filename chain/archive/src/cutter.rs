@@ -17,6 +17,7 @@ pub type CutPart = (KeyRange, Vec<Leaf>);
 
 /// Receives leaves in key order and emits parts. Holds at most one part in memory.
 pub struct PartCutter {
+    /// The prefix length, in bits, of a range that has not been split.
     bits: u16,
     max_bytes: usize,
     range: KeyRange,
@@ -50,6 +51,7 @@ impl PartCutter {
         let mut done = Vec::new();
         self.bytes += size(&leaf);
         self.leaves.push(leaf);
+
         loop {
             if !self.range.contains(&key) {
                 done.push(self.take());
@@ -86,10 +88,12 @@ impl PartCutter {
         (self.range, leaves)
     }
 
+    /// Moves to the next range. Returns `false` at the end of the key space.
     fn advance(&mut self) -> bool {
         let Some(next) = self.range.following() else {
             return false;
         };
+
         self.range = KeyRange {
             depth: next.depth.max(self.bits),
             ..next
@@ -151,6 +155,7 @@ mod tests {
                 parts.iter().map(|(_, leaves)| leaves.len()).sum::<usize>(),
                 state.len()
             );
+
             let root = |(range, leaves): &CutPart| {
                 (
                     *range,
@@ -163,6 +168,7 @@ mod tests {
                 Some(state_root(&state)),
                 "{count}, {shared}"
             );
+
             roots.remove(roots.len() / 2);
             assert_eq!(join_ranges(roots), None, "a range is missing");
         }

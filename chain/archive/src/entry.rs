@@ -69,6 +69,7 @@ impl Entry {
             batches,
             receipts,
         } = block;
+
         let mut having = receipts.iter().map(|receipt| receipt.id).peekable();
         let ids = ids(header.sequence, &batches)?;
         // Receipts are in the order of the transactions.
@@ -76,6 +77,7 @@ impl Entry {
             .zip(&ids)
             .filter(|(_, id)| having.next_if_eq(id).is_none());
         let skipped = skipped.map(|(number, _)| number).collect();
+
         let bare = |Receipt {
                         code, fee, events, ..
                     }| BareReceipt { code, fee, events };
@@ -98,6 +100,7 @@ impl Entry {
         let wrong = |why: String| BadSegment::Block(sequence, why);
         let (entry, used) = bincode::decode_from_slice(bytes, config())
             .map_err(|e| wrong(wmall_rbft::describe_decode_error(e)))?;
+
         if used == bytes.len() {
             Ok(entry)
         } else {
@@ -115,12 +118,14 @@ impl Entry {
             skipped,
             receipts,
         } = self;
+
         let ids = ids(sequence, &batches)?;
         let mut skipped = skipped.into_iter().peekable();
         let having: Vec<_> = (0..)
             .zip(ids)
             .filter(|(number, _)| skipped.next_if_eq(number).is_none())
             .collect();
+
         let mismatch = || {
             BadSegment::Block(
                 sequence,
@@ -130,6 +135,7 @@ impl Entry {
         if having.len() > receipts.len() || skipped.peek().is_some() {
             return Err(mismatch());
         }
+
         // The receipts of scheduled actions come last, and their ids follow from their events.
         let mut ids = having.into_iter().map(|(_, id)| id);
         let whole = |BareReceipt { code, fee, events }| {
@@ -140,6 +146,7 @@ impl Entry {
                 events,
             })
         };
+
         Ok(Opened {
             epoch,
             proposed_ms: start_ms.wrapping_add_signed(since_ms),

@@ -114,6 +114,7 @@ impl FromStr for ArchiveName {
             let (kind, rest) = Kind::ALL
                 .into_iter()
                 .find_map(|kind| Some((kind, text.strip_prefix(kind.prefix())?)))?;
+
             let mut parts = rest.splitn(3, '-');
             let mut height = || {
                 let digits = parts.next().filter(|digits| digits.len() == 20)?;
@@ -129,6 +130,7 @@ impl FromStr for ArchiveName {
                 file,
             })
         };
+
         parse().ok_or_else(|| NoName(text.into()))
     }
 }

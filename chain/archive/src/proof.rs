@@ -36,9 +36,11 @@ impl FinalBlock {
         } = self;
         let header = &block.header;
         client.check_block((header.sequence, &header.hash()), path, checkpoint, checker)?;
+
         if block.proposal().digest(client.chain()) != header.proposal {
             return Err(NotProven::OtherBlock);
         }
+
         let ReceiptRoots {
             count,
             transactions,

@@ -32,14 +32,17 @@ impl<R: Read> SegmentReader<R> {
         let mut magic = [0; 16];
         let mut id = [0; 32];
         let mut length = [0; 4];
+
         from.read_exact(&mut magic)?;
         if magic != *MAGIC {
             return Err(BadSegment::Magic);
         }
+
         from.read_exact(&mut id)?;
         if id != chain.0.0 {
             return Err(BadSegment::OtherChain);
         }
+
         from.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length);
         if length > MAX_START {
@@ -47,15 +50,18 @@ impl<R: Read> SegmentReader<R> {
                 "its length of {length} bytes exceeds the limit"
             )));
         }
+
         let mut body = vec![0; length as usize];
         from.read_exact(&mut body)?;
         let start: SegmentStart = decode(&body).map_err(|e| BadSegment::Start(e.to_string()))?;
+
         let before = start.first.0.checked_sub(1);
         if !start.history.is_whole() || before != Some(start.history.count()) {
             return Err(BadSegment::Start(
                 "the block history does not match the height of the first block".into(),
             ));
         }
+
         Ok(Self {
             from,
             chain: *chain,
@@ -102,6 +108,7 @@ impl<R: Read> SegmentReader<R> {
         if self.has_ended {
             return Ok(None);
         }
+
         let sequence = self.end.first;
         let mut length = [0; 4];
         self.from.read_exact(&mut length)?;
@@ -116,6 +123,7 @@ impl<R: Read> SegmentReader<R> {
                 format!("its length of {length} bytes exceeds the limit"),
             ));
         }
+
         // Grow the buffer as data arrives, because the length prefix is untrusted.
         let mut bytes = Vec::new();
         self.from
@@ -125,12 +133,15 @@ impl<R: Read> SegmentReader<R> {
         if bytes.len() < length {
             return Err(BadSegment::Block(sequence, "the data is truncated".into()));
         }
+
         let opened = Entry::decode(&bytes, sequence)?.open(self.start.time.0, sequence)?;
         let block = self.build(opened);
         self.end.advance(&block);
         Ok(Some(block))
     }
 
+    /// Rebuilds the next block, computing its header from its content and the chain's current
+    /// position.
     fn build(&self, opened: Opened) -> StoredBlock {
         let Opened {
             epoch,
@@ -145,11 +156,13 @@ impl<R: Read> SegmentReader<R> {
             time,
             history,
         } = self.end.clone();
+
         let writes = writes.unwrap_or_else(|| {
             let mut history = history;
             history.push(&parent);
             hash_idle_writes(&history)
         });
+
         let epoch = Epoch(epoch);
         let roots = ReceiptRoots::of(receipts.iter());
         let header = Header {

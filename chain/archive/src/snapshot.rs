@@ -82,6 +82,7 @@ impl<C> Decode<C> for SnapshotIndex {
                 ));
             }
         }
+
         Ok(Self {
             sequence,
             history: Decode::decode(decoder)?,
@@ -149,6 +150,7 @@ impl SnapshotIndex {
             // Splitting a part adds at most one part per key bit, and only large parts are split.
             ranges => count == ranges && count <= uniform + 256 * (1 + checkpoint.leaves / 1024),
         };
+
         let bits = part_bits(self.leaves());
         let roots = self
             .parts
@@ -166,6 +168,8 @@ impl SnapshotIndex {
         }
     }
 
+    /// Returns the key range of part `number`. A version 1 index lists no ranges, so the range is
+    /// then the keys whose first `bits` bits equal `number`.
     fn range(&self, number: usize, bits: u8) -> KeyRange {
         self.ranges.get(number).copied().unwrap_or_else(|| {
             let prefix = (number as u64)
@@ -180,7 +184,7 @@ impl SnapshotIndex {
         })
     }
 
-    /// Returns the numbers of the parts that can have one of these keys.
+    /// Returns the numbers of the parts whose key ranges overlap `keys`.
     ///
     /// Internal and unstable.
     #[doc(hidden)]
@@ -199,6 +203,7 @@ impl SnapshotIndex {
         let wrong = || BadSnapshot::Part(number);
         let part = self.parts.get(number).ok_or_else(wrong)?;
         let leaves = read_leaves(bytes).ok_or_else(wrong)?;
+
         let in_order = leaves.is_sorted_by(|(a, _), (b, _)| a < b);
         let in_place = leaves.iter().all(|(key, _)| range.contains(key));
         let root = || range_root(&range, leaves.iter().map(|(key, value)| (key, value)));

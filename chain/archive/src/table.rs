@@ -67,6 +67,7 @@ impl SegmentTable {
                 start: before.clone(),
             });
         }
+
         self.offsets.push(offset.saturating_add(bytes));
     }
 
@@ -113,6 +114,7 @@ impl SegmentTable {
         let Some(at) = (rest.len() as u64).checked_sub(length) else {
             return Ok(Err(length.saturating_add(8)));
         };
+
         let body = rest.get(at as usize..).unwrap_or_default();
         decode(body).map(Ok).map_err(|e| wrong(e.to_string()))
     }
@@ -125,6 +127,7 @@ impl SegmentTable {
         let end = *self
             .offsets
             .get(usize::try_from(number.checked_add(1)?).ok()?)?;
+
         let Waypoint { offset, start } =
             self.waypoints.iter().rfind(|w| w.start.first <= height)?;
         (*offset < end).then(|| BlockPlace {

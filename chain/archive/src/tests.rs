@@ -36,11 +36,13 @@ fn golden() -> Chain {
     let mut parent = id.0;
     let mut time = genesis.time;
     let mut epoch = Epoch(0);
+
     // Repeat the first transaction of each block. The duplicate is skipped and gets no receipt.
     let twice = |mut block: Vec<Transaction>| {
         block.extend(block.first().cloned());
         [block, Vec::new()]
     };
+
     for (number, transactions) in (1..).zip(blocks.into_iter().flat_map(twice)) {
         // Every seventh proposal has a timestamp earlier than the previous block's.
         let proposed_ms = if number % 7 == 0 {
@@ -60,6 +62,7 @@ fn golden() -> Chain {
                 payload: join_batch(part),
             })
             .collect();
+
         let sequence = Sequence(number);
         let block = Block {
             sequence,
@@ -76,12 +79,14 @@ fn golden() -> Chain {
             change,
             ..
         } = execute(&Modules, &state, &block).unwrap();
+
         for (key, value) in writes {
             match value {
                 Some(value) => state.insert(key, value),
                 None => state.remove(&key),
             };
         }
+
         let receipts = outcomes.into_iter().filter_map(|outcome| match outcome {
             Outcome::Done(receipt) => Some(receipt),
             Outcome::Skipped(..) => None,
@@ -93,6 +98,7 @@ fn golden() -> Chain {
         {
             epoch.0 += 1;
         }
+
         parent = header.hash();
         time = header.time;
         chain.blocks.push(StoredBlock {
@@ -153,6 +159,7 @@ fn a_block_is_read_by_its_height() {
         SegmentTable::read(&bytes[bytes.len() - 9..]).unwrap(),
         Err((bytes.len() - blocks_end(&bytes) - 4) as u64)
     );
+
     let table = SegmentTable::read(&bytes).unwrap().unwrap();
     for height in 1..=30 {
         let place = table.place(Sequence(height)).unwrap();
@@ -164,6 +171,7 @@ fn a_block_is_read_by_its_height() {
         assert_eq!(found.as_ref(), Some(wanted));
     }
     assert!(table.place(Sequence(0)).is_none() && table.place(Sequence(31)).is_none());
+
     bytes.truncate(7);
     assert!(SegmentTable::read(&bytes).is_err());
 }
@@ -179,12 +187,14 @@ fn a_long_segment_can_be_entered_in_its_middle() {
     };
     let mut table = SegmentTable::begin(&start(1), 100);
     (1..=50).for_each(|height| table.add(&start(height), 100_000));
+
     let place = table.place(Sequence(45)).unwrap();
     assert_eq!(
         (place.bytes.end, place.start.first),
         (100 + 45 * 100_000, Sequence(45 - 45 % 11 + 1))
     );
     assert!(place.bytes.end - place.bytes.start <= (1 << 20) + 100_000);
+
     assert_eq!(
         table.first(20).unwrap().place(Sequence(20)),
         table.place(Sequence(20))
@@ -213,6 +223,7 @@ fn a_snapshot_proves_itself_part_by_part() {
         .map(|hash| wmall_ledger::leaf(&hash))
         .collect();
     let checkpoint = checkpoint_of(&chain, 30, &state);
+
     let mut part = Vec::new();
     state
         .iter()
@@ -229,16 +240,19 @@ fn a_snapshot_proves_itself_part_by_part() {
             leaves: 999,
         }],
     };
+
     assert_eq!(
         SnapshotIndex::read(&index.to_bytes(&chain.id), &chain.id).as_ref(),
         Ok(&index)
     );
     assert!(SnapshotIndex::read(&index.to_bytes(&chain.id), &ChainId(Digest([1; 32]))).is_err());
+
     index.check(&checkpoint).unwrap();
     assert_eq!(
         index.read_part(0, &part).unwrap(),
         state.clone().into_iter().collect::<Vec<_>>()
     );
+
     for at in (0..part.len()).step_by(97) {
         let mut changed = part.clone();
         changed[at] ^= 1;
@@ -249,9 +263,11 @@ fn a_snapshot_proves_itself_part_by_part() {
         );
     }
     assert!(index.read_part(0, &part[1..]).is_err() && index.read_part(1, &part).is_err());
+
     let mut other = index.clone();
     other.parts[0].leaves -= 1;
     assert_eq!(other.check(&checkpoint), Err(BadSnapshot::OtherState));
+
     check_history(leaves.iter().copied(), &checkpoint).unwrap();
     leaves.swap(3, 4);
     assert_eq!(
@@ -276,6 +292,7 @@ fn a_segment_has_its_blocks_and_proves_them_by_the_checkpoint_at_its_end() {
         skipped > 0 && epoch >= Epoch(1),
         "{skipped} transactions passed over, {epoch:?}"
     );
+
     let mut start = SegmentStart::genesis(&chain.id, chain.time);
     for cut in [[1, 90], [91, 400]] {
         let bytes = segment(&chain, start.clone(), cut[1]);
@@ -295,6 +312,7 @@ fn a_longer_segment_begins_with_the_bytes_of_a_shorter_one() {
     let long = segment(&chain, start(), 61);
     let end = blocks_end(&short);
     assert_eq!(short[..end], long[..end]);
+
     // The 61st block has transactions; the 62nd is idle.
     let longer = segment(&chain, start(), 62);
     assert!(
@@ -319,6 +337,7 @@ fn no_changed_byte_goes_unnoticed() {
     let bytes = segment(&chain, SegmentStart::genesis(&chain.id, chain.time), 12);
     let (blocks, root) = read(&chain, &bytes).unwrap();
     let end = blocks_end(&bytes) + 4;
+
     for at in 0..end {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
@@ -330,9 +349,11 @@ fn no_changed_byte_goes_unnoticed() {
             "byte {at}"
         );
     }
+
     for cut in 0..end {
         assert!(read(&chain, &bytes[..cut]).is_err(), "{cut} bytes");
     }
+
     let other = ChainId(Digest([1; 32]));
     assert!(matches!(
         SegmentReader::open(&bytes[..], &other),
@@ -353,14 +374,17 @@ fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
         .map(|(first, last)| name(Kind::Segment, first, last).to_string())
         .into();
     all.sort();
+
     let before = ArchiveName::before(Kind::Segment, Sequence(10)).unwrap();
     let found = all
         .iter()
         .find(|other| other.as_str() > before.as_str())
         .unwrap();
     assert_eq!(found.parse(), Ok(name(Kind::Segment, 10, 99)));
+
     let tail = name(Kind::Tail, 1, 9);
     assert_eq!(tail.object_with(7).unwrap().as_str().parse(), Ok(tail));
+
     let fine = tail.to_string();
     for junk in [
         "",
@@ -377,6 +401,7 @@ fn names_are_found_by_the_last_height_and_nothing_else_is_one() {
             .parse::<ArchiveName>()
             .is_err()
     );
+
     let chain = ChainId(Digest([0xab; 32]));
     assert_eq!(
         long_bucket(&chain).unwrap().as_str(),
@@ -411,6 +436,7 @@ fn an_hour_of_a_transaction_a_second_is_one_segment() {
         }
     }
     assert_eq!((sealed, open.blocks), (1, 0));
+
     let full = |bytes, blocks, age| {
         Open {
             bytes,

@@ -35,6 +35,7 @@ impl SegmentWriter {
         ]
         .concat();
         let table = SegmentTable::begin(&start, head.len() as u64);
+
         (
             Self {
                 end: start.clone(),
@@ -57,8 +58,10 @@ impl SegmentWriter {
                 ),
             ));
         }
+
         let before = self.end.clone();
         self.end.advance(&block);
+
         let is_idle = block.header.writes == hash_idle_writes(&self.end.history);
         let entry = Entry::of(block, self.start.time.0, is_idle)?.encode(sequence)?;
         let bytes = [&(entry.len() as u32).to_le_bytes()[..], &entry].concat();

@@ -1,4 +1,4 @@
-//! The secret with which a shop opens its buyers' delivery addresses.
+//! The secret with which a shop decrypts its buyers' delivery addresses.
 
 use std::path::Path;
 
@@ -45,7 +45,7 @@ impl AddressSecret {
         curve25519_dalek::MontgomeryPoint::mul_base_clamped(self.0).0
     }
 
-    /// Returns the secrets of a key and of those that it replaced, newest first.
+    /// Returns the secrets derived from `key` and from each key that it replaced, newest first.
     pub fn all_of(key: &KeyFile) -> Vec<Self> {
         key.lineage().map(|key| Self::of(&key)).collect()
     }

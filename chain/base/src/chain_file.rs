@@ -206,8 +206,10 @@ impl ChainFile {
                 .map(|b| (AccountId(b.account.0), b.units))
                 .collect(),
         };
+
         let mut keys: Vec<_> = self.council.keys.iter().map(|key| key.0).collect();
         keys.sort_unstable();
+
         Genesis {
             version: self.version,
             parameters: Parameters::from(&self.parameters),

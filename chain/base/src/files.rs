@@ -28,6 +28,7 @@ pub enum FileError {
     },
 }
 
+/// Returns a closure for `map_err` that attaches `path` to an I/O error.
 pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> FileError + '_ {
     |source| FileError::Io {
         path: path.display().to_string(),
@@ -61,6 +62,7 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileEr
             .open(path)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
+
         match path.parent() {
             Some(folder) if !folder.as_os_str().is_empty() => File::open(folder)?.sync_all(),
             _ => Ok(()),
@@ -69,7 +71,8 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileEr
     write().map_err(at(path))
 }
 
-/// Reads a file that [`write_secret`] wrote with this first line. `why` describes any other file.
+/// Reads a secret that [`write_secret`] wrote with `head` as the first line. `why` is the error
+/// message if the file has any other content.
 pub fn read_secret(path: &Path, head: &str, why: &str) -> Result<[u8; 32], FileError> {
     let secret = read_key(path)?
         .strip_prefix(head)

@@ -50,7 +50,7 @@ pub struct GenesisDirectory {
 }
 
 impl GenesisDirectory {
-    /// Creates a handle for the directory `folder`, without accessing it.
+    /// Creates a handle for a genesis directory, without accessing the disk.
     pub fn new(folder: &Path) -> Self {
         Self {
             folder: folder.to_path_buf(),
@@ -79,12 +79,14 @@ impl GenesisDirectory {
                 "# Every validator and follower of this chain needs a release with protocol {protocol}.\n"
             );
         }
+
         let modules = BTreeMap::from_iter((!sections.is_empty()).then_some((MODULES, sections)));
         let text = toml::to_string(&chain)
             .and_then(|chain| Ok(notice + &chain + "\n" + &toml::to_string(&modules)?));
         self.begin(&text.map_err(|e| malformed(&self.folder.join(CHAIN), e))?)
     }
 
+    /// Creates the directories, and writes the text `chain` to `chain.toml`.
     fn begin(&self, chain: &str) -> Result<(), FileError> {
         let validators = self.folder.join(VALIDATORS);
         fs::create_dir_all(&validators).map_err(at(&validators))?;
@@ -94,6 +96,7 @@ impl GenesisDirectory {
     fn chain(&self) -> Result<(ChainFile, Sections), FileError> {
         let path = self.folder.join(CHAIN);
         let text = read(&path)?;
+
         // Deserializing the parsed document keeps the line numbers in errors.
         let parse = || {
             let mut document = DeTable::parse(&text)?;
@@ -106,6 +109,7 @@ impl GenesisDirectory {
                 sections.unwrap_or_default(),
             ))
         };
+
         parse().map_err(|mut error: toml::de::Error| {
             error.set_input(Some(&text));
             malformed(&path, error)
@@ -123,6 +127,7 @@ impl GenesisDirectory {
         let address = address.to_string();
         let (chain, sections) = self.chain()?;
         let signature = key.signer().sign(&chain.signed(&sections, &address));
+
         let public = Hex(key.public());
         let path = self.folder.join(VALIDATORS).join(format!("{public}.toml"));
         let file = ValidatorFile {
@@ -131,21 +136,24 @@ impl GenesisDirectory {
             signature: Bytes(signature.to_vec()),
         };
         let text = toml::to_string(&file).map_err(|e| malformed(&path, e))?;
+
         write_new(&path, &text, 0o644)?;
         Ok(path)
     }
 
-    /// Copies the genesis to the new directory `folder`. The copy is renamed into place once it is complete.
+    /// Copies the genesis to a new directory. The copy is renamed into place once it is complete.
     pub fn copy_to(&self, folder: &Path) -> Result<(), FileError> {
         let part = folder.with_extension("new");
         if part.exists() {
             fs::remove_dir_all(&part).map_err(at(&part))?;
         }
+
         Self::new(&part).begin(&read(&self.folder.join(CHAIN))?)?;
         for path in self.validator_files()? {
             let name = path.file_name().unwrap_or_default();
             write_new(&part.join(VALIDATORS).join(name), &read(&path)?, 0o644)?;
         }
+
         fs::rename(&part, folder).map_err(at(folder))
     }
 
@@ -165,6 +173,7 @@ impl GenesisDirectory {
     /// key.
     pub fn load(&self) -> Result<Genesis, GenesisError> {
         let (chain, sections) = self.chain()?;
+
         let mut validators = BTreeMap::new();
         for path in self.validator_files()? {
             let file: ValidatorFile =
@@ -181,6 +190,7 @@ impl GenesisDirectory {
                 )
                 .into());
             }
+
             validators.insert(
                 file.key.0,
                 FirstValidator {
@@ -189,6 +199,7 @@ impl GenesisDirectory {
                 },
             );
         }
+
         let genesis = Genesis {
             validators: validators.into_values().collect(),
             ..chain.genesis()

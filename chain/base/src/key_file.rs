@@ -64,12 +64,14 @@ impl KeyFile {
                 "other users can access this key file; restrict it with `chmod 600`",
             ));
         }
+
         let text = read_key(path)?;
         if text.starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----") {
             let why = "this key is encrypted, as in a wallet's keystore; `wmall chain key import FILE OUT` writes a key file \
                        for it, and `wmall wallet open --keystore FILE` opens it";
             return Err(malformed(path, why));
         }
+
         let mut lines = text.lines();
         let seed = match (lines.next(), lines.next()) {
             (Some(HEAD), Some(hex)) => hex.parse().ok(),
@@ -114,14 +116,16 @@ impl KeyFile {
         VerificationKey::from(&self.key).into()
     }
 
-    /// Returns the account for which the key signs: that of [`Self::for_account`], or else the one derived from the key.
+    /// Returns the account for which the key signs: the account set by [`Self::for_account`], or
+    /// else the account derived from the public key.
     pub fn account(&self) -> AccountId {
         self.account
             .unwrap_or_else(|| AccountId::of(&self.public()))
     }
 
-    /// Returns the key as a signer of an account that has it as a replacement, or among several keys. Every call that
-    /// takes the result acts for that account. [`Self::save`] stores only the key.
+    /// Returns a copy of the key that signs for `account`, for use when the key has replaced the
+    /// account's original key or is one of several. Every call that takes the copy acts for that
+    /// account, and [`Self::save`] records the account.
     #[must_use]
     pub fn for_account(&self, account: AccountId) -> Self {
         Self {
@@ -162,8 +166,8 @@ impl KeyFile {
         signatures.sort_by_key(|signed| signed.key);
     }
 
-    /// Generates the key that replaces this one. It signs for the same account, and keeps the replaced keys, so that it opens
-    /// what was encrypted to them.
+    /// Generates a replacement key for the same account. The result keeps the replaced keys, so
+    /// that data encrypted to them can still be decrypted.
     ///
     /// # Errors
     ///
@@ -176,7 +180,7 @@ impl KeyFile {
         })
     }
 
-    /// Returns this key, and then those that it replaced, newest first.
+    /// Returns this key, followed by the keys that it replaced, newest first.
     pub fn lineage(&self) -> impl Iterator<Item = Self> {
         [self.seed()]
             .into_iter()
@@ -184,6 +188,8 @@ impl KeyFile {
             .map(|seed| Self::of_seed(seed).for_account(self.account()))
     }
 
+    /// Returns the key file's `account` line, or an empty string if the account is derived from the
+    /// key.
     pub(crate) fn account_line(&self) -> String {
         let other = self
             .account
@@ -193,7 +199,8 @@ impl KeyFile {
             .unwrap_or_default()
     }
 
-    /// Reads the lines after the key. Other lines are comments, as they are for earlier releases.
+    /// Applies the `account` and `previous` lines that follow the key. Other lines are ignored as
+    /// comments.
     pub(crate) fn with_lines<'a>(
         mut self,
         path: &Path,
@@ -254,11 +261,13 @@ mod tests {
             KeyFile::generate().unwrap().save(&path).is_err(),
             "a key is never overwritten"
         );
+
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
         assert!(matches!(
             KeyFile::load(&path),
             Err(FileError::Malformed { .. })
         ));
+
         assert_eq!(
             parse_public_key(&Hex(key.public()).to_string()),
             Ok(key.public())

@@ -37,6 +37,7 @@ impl KeyFile {
         Ok(write_new(path, &(blocks? + &self.account_line()), 0o600)?)
     }
 
+    /// Encrypts this key, without the keys that it replaced, as one PEM block.
     fn seal_block(&self, path: &Path, passphrase: &str) -> Result<String, SealError> {
         let failed = |why: &dyn std::fmt::Display| malformed(path, why);
         let key = [&OCTETS[..], &self.seed()].concat();
@@ -44,6 +45,7 @@ impl KeyFile {
             oid: ED25519,
             parameters: None,
         };
+
         let sealed = PrivateKeyInfo::new(algorithm, &key).encrypt(OsRng, passphrase);
         let text = sealed
             .map_err(|e| failed(&e))?
@@ -57,6 +59,7 @@ impl KeyFile {
         let text = read_key(path)?;
         let mut blocks = text.split_inclusive(END).map(str::trim);
         let mut key = Self::unseal_block(path, blocks.next().unwrap_or_default(), passphrase)?;
+
         for block in blocks.filter(|block| block.ends_with(END)) {
             key.previous
                 .push(Self::unseal_block(path, block, passphrase)?.seed());
@@ -69,8 +72,10 @@ impl KeyFile {
         let (label, sealed) = SecretDocument::from_pem(text).map_err(|_| other())?;
         EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| other())?;
         let sealed = EncryptedPrivateKeyInfo::try_from(sealed.as_bytes()).map_err(|_| other())?;
+
         let opened = sealed.decrypt(passphrase);
         let opened = opened.map_err(|_| SealError::Passphrase(path.display().to_string()))?;
+
         let key = PrivateKeyInfo::try_from(opened.as_bytes()).map_err(|_| other())?;
         let seed = key
             .private_key
@@ -98,6 +103,7 @@ mod tests {
                 .unwrap()
                 .starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----\n")
         );
+
         assert_eq!(
             KeyFile::unseal(&path, "correct horse").unwrap().public(),
             key.public()
@@ -106,6 +112,7 @@ mod tests {
             KeyFile::unseal(&path, "battery"),
             Err(SealError::Passphrase(_))
         ));
+
         assert!(
             matches!(key.seal(&path, "again"), Err(SealError::File(_))),
             "a key is never overwritten"

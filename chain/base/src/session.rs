@@ -1,4 +1,5 @@
-//! The proof with which a caller that shares a visitor's token shows that it holds a session's key.
+//! Session proofs. Callers that share a visitor token each prove that they hold their own session
+//! key.
 
 use wmall_rbft::{Checker, PublicKey, Signature, Signer, Zip215};
 

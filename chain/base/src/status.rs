@@ -174,9 +174,11 @@ impl StatusView {
         self.clock_ahead_ms.unsigned_abs() > 2_500
     }
 
-    /// Returns whether the validator lacks the chain's current state, so that clients should prefer another
-    /// one. `locating` does not count, because every validator checks its position from time to time. A follower
-    /// that reaches no validator counts, as it may have lost its seat.
+    /// Returns whether the validator lacks the chain's current state, so that clients should prefer
+    /// another validator.
+    ///
+    /// A `locating` validator is not behind, because every validator checks its position from time
+    /// to time. A follower that reaches no validator is behind, as it may have lost its seat.
     pub fn is_behind(&self) -> bool {
         matches!(
             &*self.state,

@@ -24,13 +24,13 @@ pub struct Token([u8; 32]);
 pub enum TokenRole {
     /// Blocks, assets, rates and coverage.
     Visitor,
-    /// Also this account.
+    /// Everything that a visitor sees, plus this account.
     Holder(AccountId),
-    /// Also the merchants that have this account on their staff.
+    /// Everything that a holder sees, plus the merchants that have this account on their staff.
     Staff(AccountId),
     /// Everything on the ledger.
     Auditor,
-    /// Also the validator's settings, metrics and log.
+    /// Everything on the ledger, plus the validator's settings, metrics and log.
     Operator,
 }
 
@@ -96,6 +96,7 @@ impl Token {
                 ),
             ));
         }
+
         wmall_base::key_material::protect(path).map_err(at(path))?;
         let mut file = File::options()
             .append(true)
@@ -103,6 +104,7 @@ impl Token {
             .mode(0o600)
             .open(path)
             .map_err(at(path))?;
+
         // The lock serialises concurrent callers, so that none overwrites another's line.
         file.lock().map_err(at(path))?;
         let known = read(path)?;
@@ -123,7 +125,9 @@ impl Token {
             "\n"
         };
         let line = format!("{start}{}\n", role.line(name, &token.hash()));
-        // Only appending, in the file's own encoding, leaves the other tokens intact after a crash.
+
+        // Append instead of rewriting, so that a crash leaves the other tokens intact. The new line
+        // must use the file's encoding, which a byte order mark indicates.
         let mut add = || {
             let bytes: Vec<u8> = match std::fs::read(path)?.as_slice() {
                 [0xff, 0xfe, ..] => line.encode_utf16().flat_map(u16::to_le_bytes).collect(),
@@ -170,6 +174,7 @@ mod tests {
         let path = folder.path().join("tokens");
         let one = Token::add_to(&path, "wallet", false).unwrap();
         let other = Token::add_to(&path, "pager", true).unwrap();
+
         let text = read(&path).unwrap();
         assert_eq!(
             text,
@@ -177,6 +182,7 @@ mod tests {
         );
         assert!(!text.contains(&one.to_string()) && format!("{one:?}") == "a token");
         assert_eq!(one.to_string().parse(), Ok(one));
+
         for name in ["", "two words", "pager"] {
             assert!(Token::add_to(&path, name, false).is_err(), "{name:?}");
         }

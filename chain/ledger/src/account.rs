@@ -79,6 +79,7 @@ impl Account {
         if keys.len() > MAX_KEYS || !rising || !enough {
             return Err(BadKeys);
         }
+
         self.keys = keys;
         self.threshold = threshold;
         Ok(())
@@ -159,6 +160,7 @@ impl Holding {
         hasher.update(&balance.to_le_bytes());
         hasher.update(&by.map_or([0; 32], |id| id.0));
         hasher.update(&other.0);
+
         self.head = *hasher.finalize().as_bytes();
         self.balance = balance;
     }

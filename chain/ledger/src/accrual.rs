@@ -31,7 +31,7 @@ pub struct Stream {
     pub asset: AssetId,
     /// The prefixes of the module accounts whose balances do not earn.
     pub idle: Vec<[u8; 16]>,
-    /// The units that earn.
+    /// The total number of units of the asset that earn income.
     pub earning: u64,
     /// The income released so far per unit, with 64 fractional bits. It wraps around.
     pub index: u128,
@@ -46,7 +46,7 @@ pub struct Stream {
 /// A holder's part of the stream.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Share {
-    /// The units that earn for the holder although an idle account has them.
+    /// Units that are deposited in an idle account, but still earn income for this holder.
     pub deposited: u64,
     /// The stream's index when `accrued` was computed.
     pub index: u128,
@@ -62,6 +62,7 @@ impl Stream {
         let released = share
             .checked_div(self.until_ms.saturating_sub(self.from_ms).into())
             .unwrap_or(0);
+
         if let Some(step) = (released << FRACTION).checked_div(self.earning.into()) {
             self.index = self.index.wrapping_add(step);
             self.pending = self.pending.saturating_sub(released as u64);
@@ -69,11 +70,13 @@ impl Stream {
         self.from_ms = self.from_ms.max(now.0);
     }
 
+    /// Returns whether the account's balance is excluded from earning income.
     pub(crate) fn is_idle(&self, state: &Overlay<'_>, account: &AccountId) -> bool {
         self.idle.contains(&account.prefix()) || intake(state, account).is_some()
     }
 
-    /// Returns a share as of the stream's index. `balance` has not changed since the share was stored.
+    /// Returns `share` with its income accrued up to the stream's index. `balance` must not have
+    /// changed since the share was stored.
     pub(crate) fn settled(&self, share: Option<Share>, balance: u64) -> Share {
         let share = share.unwrap_or_default();
         let units = u128::from(balance.saturating_add(share.deposited));
@@ -103,8 +106,10 @@ impl Share {
     }
 }
 
-/// Must be called just before `units` of an asset leave `from` and reach `to`. An issue has no `from`, and a burn no
-/// `to`. If the move then fails, the caller must discard the changes.
+/// Settles the shares of `from` and `to`, and updates the number of earning units.
+///
+/// Must be called just before `units` of an asset move between the accounts. An issue has no
+/// `from`, and a burn no `to`. If the move then fails, the caller must discard the changes.
 pub(crate) fn before_move(
     state: &mut Overlay<'_>,
     (protocol, now): (u16, Time),
@@ -119,12 +124,14 @@ pub(crate) fn before_move(
     let Some(mut stream) = stream.filter(|stream| stream.asset == asset) else {
         return;
     };
+
     stream.advance(now);
     let [from, to] =
         [from, to].map(|account| account.filter(|account| !stream.is_idle(state, account)));
     for account in from.into_iter().chain(to) {
         state.put(&SHARES, &account.prefix(), &stream.share(state, account));
     }
+
     stream.earning = stream
         .earning
         .saturating_sub(from.map_or(0, |_| units))
@@ -143,8 +150,10 @@ pub(crate) fn exclude(state: &mut Overlay<'_>, now: Time, account: &AccountId, a
     }
 }
 
-/// Returns what an account has accrued to the stream, and the stream if the account has earned.
-/// The caller must make the account idle.
+/// Removes an account's share, and gives its accrued income back to the stream. The caller must
+/// then make the account idle.
+///
+/// Returns the updated stream, or `None` if there is no stream or the account is already idle.
 pub(crate) fn stop_earning(
     state: &mut Overlay<'_>,
     now: Time,

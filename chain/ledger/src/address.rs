@@ -35,7 +35,7 @@ fn show(prefix: Hrp, bytes: &[u8; 32]) -> String {
     bech32::encode::<Bech32m>(prefix, bytes).unwrap_or_default()
 }
 
-/// Returns the bytes of either form, with the prefix unless the text is hexadecimal.
+/// Decodes bech32m or hexadecimal text into its prefix and bytes. Hexadecimal text has no prefix.
 fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
     let trimmed = text.trim();
     let lower = text.trim().to_ascii_lowercase();
@@ -47,6 +47,7 @@ fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
             .map(|bytes| (None, bytes))
             .ok_or_else(|| BadAddress::Malformed(text.into()));
     }
+
     let checked = CheckedHrpstring::new::<Bech32m>(trimmed).ok();
     let found = checked.and_then(|checked| {
         Some((
@@ -54,6 +55,7 @@ fn parse(text: &str) -> Result<(Option<Hrp>, [u8; 32]), BadAddress> {
             Vec::from_iter(checked.byte_iter()).try_into().ok()?,
         ))
     });
+
     // Encoding again also rejects padding bits that are not zero.
     let found = found
         .filter(|(prefix, bytes)| [ACCOUNT, KEY].contains(prefix) && show(*prefix, bytes) == lower);
@@ -112,9 +114,11 @@ mod tests {
             for text in [id.address(), id.address().to_uppercase(), format!(" 0x{id}\n")] {
                 prop_assert_eq!(text.parse(), Ok(id));
             }
+
             prop_assert_eq!(parse_key(&key), Ok(bytes));
             prop_assert_eq!(key.parse::<AccountId>(), Err(BadAddress::KeyAsAccount(AccountId::of(&bytes))));
             prop_assert_eq!(parse_key(&id.address()), Err(BadAddress::AccountAsKey));
+
             let mut mistyped = id.address();
             mistyped.replace_range(at..=at, &typed);
             prop_assert_eq!(mistyped.parse::<AccountId>().is_ok(), mistyped == id.address());

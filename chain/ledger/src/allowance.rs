@@ -19,14 +19,15 @@ use crate::protocol::ModuleParameter;
 use crate::state::Overlay;
 use crate::table::Table;
 
-/// The work that costs one unit of an allowance, or the fee of a plain transfer. Less than this is included.
+/// The amount of work that costs one allowance unit, or the fee of a plain transfer. Less work than
+/// this costs nothing extra.
 pub const WORK_UNIT: u64 = 32 << 10;
 /// Number of [`Exemption::Daily`] transactions that an account can send once its allowance is used up. It regains one
 /// each day.
 pub const MAX_EXEMPTIONS: u8 = 16;
-/// The most that such a transaction may cost.
+/// The maximum cost, in allowance units, of a transaction that uses a daily exemption.
 pub(crate) const EXEMPT_UNITS: u64 = 16;
-/// The most that a transaction without a permit passes on to one account.
+/// The maximum number of units that a transaction without a permit passes on to one account.
 const MAX_SHARE: u64 = 32;
 
 /// The parameter that sets a full allowance.
@@ -40,27 +41,30 @@ pub const ALLOWANCE: ModuleParameter = ModuleParameter {
 
 const ALLOWANCES: Table<[u8; 16], Allowance> = Table::new(0, "allowances");
 
-/// Whether an action can do without an allowance.
+/// Whether an action may run after its sender's allowance is used up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exemption {
-    /// It cannot.
+    /// The action always needs an allowance.
     Never,
     /// The action claims, cashes out or protects what the sender owns. See [`MAX_EXEMPTIONS`].
     Daily,
-    /// The module bounds how often the action can succeed.
+    /// The action needs no allowance, because its module bounds how often it can succeed.
     Always,
 }
 
+/// An account's remaining allowance units, and its use of daily exemptions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Allowance {
     pub(crate) left: u64,
-    /// The day of the last exempt transaction, and how many were not regained then.
+    /// The day of the last exempt transaction, counted from the Unix epoch.
     day: u64,
+    /// The number of exemptions that were used and not yet regained on `day`.
     exempted: u8,
 }
 
 impl Allowance {
-    /// Returns `None` for an account that has never been given anything.
+    /// Loads an account's allowance. Returns `None` for an account that has never received
+    /// anything.
     pub(crate) fn of(state: &Overlay<'_>, account: &AccountId) -> Option<Self> {
         let full = || Self {
             left: ALLOWANCE.of(state),
@@ -75,6 +79,7 @@ impl Allowance {
     pub(crate) fn after(self, units: u64, exemption: Exemption, now: Time) -> Result<Self, Fault> {
         let day = now.0 / DAY_MS;
         let exempted = u64::from(self.exempted).saturating_sub(day.saturating_sub(self.day)) as u8;
+
         match exemption {
             _ if units == 0 => Ok(self),
             Exemption::Always => Ok(self),
@@ -141,6 +146,7 @@ pub(crate) fn refill(state: &mut Overlay<'_>, events: &[Event], appointed: &[Acc
     };
     let mut all = BTreeSet::from_iter(events.iter().filter_map(LedgerEvent::of).filter_map(payee));
     all.retain(|payee| state.get(&ALLOWANCES, &payee.prefix()).is_some());
+
     for account in all.iter().chain(appointed) {
         raise(state, account, ALLOWANCE.of(state));
     }

@@ -20,7 +20,8 @@ use crate::transaction::Unsigned;
 /// the body leaves the payer.
 pub const FEE_TOO_LOW: u16 = 1;
 
-/// Whether the chain is restricted, and a transaction with this payer and fee may not grow it.
+/// Returns whether a transaction needs a permit that its payer lacks: the chain is restricted, the
+/// fee is zero, and the payer is neither the council nor a permit holder.
 pub(crate) fn lacks_permit(
     state: &Overlay<'_>,
     rules: &Rules,
@@ -33,6 +34,7 @@ pub(crate) fn lacks_permit(
 /// The weight of a proof that costs one unit of an allowance.
 const WEIGHT_PER_UNIT: u32 = 8;
 
+/// The fee schedule that applies to a transaction, and its minimum fee.
 #[derive(Clone, Copy)]
 pub(crate) struct Price {
     pub(crate) rule: FeeRule,
@@ -40,6 +42,8 @@ pub(crate) struct Price {
     pub(crate) least: u64,
 }
 
+/// Computes what one transaction costs in fees and allowance units, and how much work its payer can
+/// afford.
 pub(crate) struct Bill<'a> {
     runtime: &'a dyn Runtime,
     unsigned: &'a Unsigned,
@@ -47,16 +51,19 @@ pub(crate) struct Bill<'a> {
     now: Time,
     payer: AccountId,
     price: Price,
-    /// The fee for each [`WORK_UNIT`], and how many of them the payer can afford.
+    /// The fee for each [`WORK_UNIT`].
     work_fee: u64,
+    /// The number of work units that the payer can afford on top of the minimum fee.
     affordable: u64,
     lacks_permit: bool,
+    /// The payer's allowance before the transaction. Loaded only if the payer lacks a permit.
     allowance: Option<Allowance>,
+    /// The allowance units that verifying the transaction's proof costs.
     proof_units: u64,
 }
 
 impl<'a> Bill<'a> {
-    /// `price` is `None` for a free system transaction.
+    /// Creates the bill for a transaction. `price` is `None` for a free system transaction.
     pub(crate) fn new(
         runtime: &'a dyn Runtime,
         state: &Overlay<'_>,
@@ -73,6 +80,7 @@ impl<'a> Bill<'a> {
         } else {
             None
         };
+
         let work_fee = if Rule::PricedWork.is_active(rules.protocol) && price.is_some() {
             rules.fees.of_plain_transfer()
         } else {
@@ -82,6 +90,7 @@ impl<'a> Bill<'a> {
             rule: FeeRule::FREE,
             least: 0,
         });
+
         let funds = if work_fee > 0 {
             money::holding(state, &payer, rules.fees.asset).balance
         } else {
@@ -92,9 +101,11 @@ impl<'a> Bill<'a> {
             .saturating_sub(price.least)
             .checked_div(work_fee)
             .unwrap_or(u64::MAX);
+
         let proof_units = allowance.map_or(0, |_| {
             (runtime.proof_weight(&unsigned.body) / WEIGHT_PER_UNIT).into()
         });
+
         Self {
             runtime,
             unsigned,
@@ -110,26 +121,32 @@ impl<'a> Bill<'a> {
         }
     }
 
-    /// Whether a block skips the transaction. `is_new` is true for its sender's first one.
+    /// Returns whether a block must skip the transaction for lack of a permit. `is_new` is true for
+    /// the sender's first transaction.
     pub(crate) fn is_barred(&self, is_new: bool) -> bool {
         let may_begin = self
             .allowance
             .is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
+
         // An allowance pays for a proof, but not for an asset or a record.
         let pays_proof = self.proof_units > 0
             && self
                 .allowance
                 .is_some_and(|own| self.after(own, self.proof_units).is_ok());
+
         self.lacks_permit
             && (is_new && !may_begin
                 || !pays_proof && self.runtime.needs_permit(&self.unsigned.body))
     }
 
+    /// Returns `allowance` after charging `units`, applying the action's exemption if it has one.
     fn after(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
         if units == 0 {
             return Ok(allowance);
         }
-        // Otherwise an exempt action could add any number of senders.
+
+        // Only a sender that pays for itself is exempt. Otherwise a fee payer could use exempt
+        // actions to add any number of senders to the state.
         let is_own = self.payer == self.unsigned.sender;
         let exemption = if is_own && self.runtime.knows(&self.unsigned.body, self.rules.protocol) {
             self.runtime.exemption(self.unsigned)
@@ -157,7 +174,7 @@ impl<'a> Bill<'a> {
             .min(TRANSACTION_WORK)
     }
 
-    /// Returns why the payer cannot pay for this much work.
+    /// Returns why the payer cannot pay for `work`, or `None` if it can.
     pub(crate) fn obstacle_to(&self, work: u64) -> Option<Skipped> {
         (work > self.max_work()).then(|| match self.allowance {
             Some(_) => Skipped::NotPermitted,
@@ -171,6 +188,7 @@ impl<'a> Bill<'a> {
         self.work_fee.saturating_mul(work / WORK_UNIT)
     }
 
+    /// Shares the payer's remaining allowance with new and appointed accounts, and stores the rest.
     fn use_allowance(
         &self,
         state: &mut Overlay<'_>,
@@ -190,11 +208,14 @@ impl<'a> Bill<'a> {
         ran: Ran,
         bytes: usize,
     ) -> Result<(u64, Vec<Event>), u16> {
+        // Running out of work below the protocol's limit means that the payer could not afford
+        // more.
         let events = ran.result.map_err(|code| match self.allowance {
             _ if code != Fault::OutOfWork as u16 || ran.work == TRANSACTION_WORK => code,
             Some(_) => Fault::NoAllowance as u16,
             None => FEE_TOO_LOW,
         })?;
+
         let leaves = state.new_leaves();
         let work = ran.work / WORK_UNIT;
         let fee = self
@@ -202,6 +223,7 @@ impl<'a> Bill<'a> {
             .rule
             .fee(bytes, leaves)
             .saturating_add(self.fee_for(ran.work));
+
         match self.allowance {
             _ if fee > self.unsigned.max_fee => return Err(FEE_TOO_LOW),
             _ if fee > 0 || !self.lacks_permit => {

@@ -83,7 +83,7 @@ pub struct Receipt {
     pub code: u16,
     /// Fee paid, in units of the fee asset.
     pub fee: u64,
-    /// Events that the transaction emitted. A failed one has at most the event of its fee.
+    /// Events that the transaction emitted. A failed transaction has at most its fee event.
     pub events: Vec<Event>,
 }
 

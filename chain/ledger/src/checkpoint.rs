@@ -53,6 +53,7 @@ impl Checkpoint {
         let state = Overlay::new(state);
         let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
         history.push(&header.hash());
+
         let Seats {
             keys: validators,
             next,
@@ -60,6 +61,7 @@ impl Checkpoint {
         } = Seats::of(&state);
         let parameters = Parameters::of(&state);
         state.finish()?;
+
         Ok(Self {
             sequence: header.sequence,
             epoch: header.epoch,

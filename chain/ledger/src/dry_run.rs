@@ -39,9 +39,11 @@ pub fn dry_run(
         origin: (sender, id),
         max_work: TRANSACTION_WORK,
     };
+
     let ran = call.run(&mut state, run);
     state.discard();
     state.finish()?;
+
     let code = ran.result.as_ref().err().copied().unwrap_or(0);
     Ok((
         Receipt {

@@ -74,12 +74,13 @@ pub struct ScheduledAction {
     pub body: Body,
 }
 
-/// Whose scheduled action it is.
+/// The priority of a scheduled action, which selects its queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
-    /// Users can schedule any number of them, such as deadlines and transfers.
+    /// Actions that users can schedule in any number, such as deadlines and transfers.
     User,
-    /// Their number is bounded, as with auctions, statements and tallies. Each block reserves capacity for them.
+    /// Actions whose number is bounded, such as auctions, statements and tallies. Each block
+    /// reserves capacity for them.
     System,
 }
 
@@ -167,7 +168,8 @@ fn position(at: u64, number: u64) -> Position {
     Position(u128::from(at.min(LATEST_MS)) << 64 | u128::from(number))
 }
 
-/// Returns the position of a named action. Its top bit keeps the name apart from serial numbers.
+/// Returns the position of a named action. The name's hash replaces the serial number, with the top
+/// bit set so that the two cannot collide.
 pub(crate) fn named(module: u16, at: Time, name: &impl Encode) -> Position {
     let hash = keys::hash_entry(&encode(&(module, name)));
     position(
@@ -188,6 +190,7 @@ impl Cursor {
             .then(|| state.read::<Due>(&keys::due(0)))
             .flatten()
             .map(|due| (None, due));
+
         let rule = if is_user {
             Rule::OrderedSchedule
         } else {
@@ -196,6 +199,7 @@ impl Cursor {
         if !rule.is_active(protocol::version(state)) {
             return of_heap;
         }
+
         let of_table = state
             .scan(
                 &self.priority.table(),
@@ -203,6 +207,7 @@ impl Cursor {
                 1,
             )
             .pop();
+
         of_heap
             .into_iter()
             .chain(of_table.map(|(at, due)| (Some(at), due)))
@@ -225,7 +230,8 @@ impl Cursor {
         Some((in_table, first))
     }
 
-    /// Moves back if the action that has just run scheduled an earlier one. Call this before its changes are kept.
+    /// Moves the cursor back if the action that has just run scheduled an action before it. Must be
+    /// called before the action's changes are kept.
     pub(crate) fn rewind(&mut self, state: &Overlay<'_>) {
         self.from = state
             .first_written(&self.priority.table())
@@ -241,7 +247,8 @@ pub(crate) fn next(state: &Overlay<'_>) -> Option<Time> {
         .min()
 }
 
-/// Adds an action to a table: at `place`, or else after the others of its time.
+/// Adds an action to its priority's table: at `place` if given, or else with the next serial
+/// number.
 pub(crate) fn insert(
     state: &mut Overlay<'_>,
     priority: Priority,
@@ -265,11 +272,12 @@ fn insert_into(
         state.put(&LAST_SCHEDULED, &(), &due.number);
         position(due.at.0, due.number)
     });
+
     state.put(table, &place, &due);
     place
 }
 
-/// Removes an action of `module` from a table, also a postponed one, and returns its payload.
+/// Removes a scheduled or postponed action of `module`, and returns its payload.
 pub(crate) fn cancel(
     state: &mut Overlay<'_>,
     priority: Priority,
@@ -294,8 +302,8 @@ pub(crate) fn postpone(state: &mut Overlay<'_>, place: Option<Position>, due: Du
     insert_into(state, &POSTPONED, place, due);
 }
 
-/// Moves a page of postponed actions back into the schedule, and returns where the next page starts.
-/// Those that meet another freeze are postponed again.
+/// Moves a page of postponed actions back into the schedule, and returns where the next page
+/// starts. An action that is still blocked by a freeze is postponed again when it runs.
 pub(crate) fn resume(state: &mut Overlay<'_>, from: u128) -> Option<u128> {
     let page = state.scan(&POSTPONED, from..=u128::MAX, DUE_AT_ONCE);
     for (at, due) in &page {
@@ -307,6 +315,7 @@ pub(crate) fn resume(state: &mut Overlay<'_>, from: u128) -> Option<u128> {
     last.0.checked_add(1)
 }
 
+/// Lists users' actions: up to `max` postponed actions, then up to `max` scheduled actions.
 pub(crate) fn list(state: &Overlay<'_>, max: usize) -> Vec<ScheduledAction> {
     let all = [POSTPONED, SCHEDULE]
         .into_iter()
@@ -336,6 +345,7 @@ pub(crate) fn push(
         by,
         body,
     };
+
     let mut place = length;
     while place > 0 {
         let above = place.saturating_sub(1) / 2;
@@ -349,6 +359,7 @@ pub(crate) fn push(
         place = above;
     }
     state.write(keys::due(place), &due);
+
     Queue {
         length: length.saturating_add(1),
         next: next.saturating_add(1),
@@ -361,6 +372,7 @@ fn remove_root(state: &mut Overlay<'_>) {
     let end = length.saturating_sub(1);
     let last: Option<Due> = state.read(&keys::due(end));
     state.remove(keys::due(end));
+
     if let Some(last) = last.filter(|_| end > 0) {
         sift_down(state, last, end);
     }
@@ -409,6 +421,7 @@ mod tests {
                 push(state, Time(times[n]), by, body);
                 expected.insert((times[n], n), n as u8);
             };
+
             let half = times.len() / 2;
             (0..half).for_each(|n| add(&mut state, &mut expected, n));
             for _ in 0..taken {
@@ -416,12 +429,14 @@ mod tests {
                 let first = expected.first_entry().filter(|e| e.key().0 <= 10).map(|e| e.remove());
                 prop_assert_eq!(due, first);
             }
+
             (half..times.len()).for_each(|n| add(&mut state, &mut expected, n));
             prop_assert_eq!(next(&state), expected.keys().next().map(|(at, _)| Time(*at)));
             while let Some((_, n)) = expected.pop_first() {
                 prop_assert_eq!(Cursor::new(Priority::User).pop(&mut state, Time(20)).map(|(_, due)| due.body.payload[0]), Some(n));
             }
             prop_assert!(Cursor::new(Priority::User).pop(&mut state, Time(20)).is_none());
+
             state.keep();
             prop_assert!(state.finish().unwrap().is_empty(), "a queue that is empty leaves nothing");
         }

@@ -40,10 +40,12 @@ use crate::{DAY_MS, accrual, supply};
 /// Number of free system transactions per day for each validator and for the council.
 pub const FREE_ACTS: u32 = 64;
 
-/// Number of further free transactions per day in the module `gov`. It covers the most frequent roll calls, so that they
-/// leave room for votes, and cannot use up [`FREE_ACTS`].
+/// Number of additional free transactions per day in the module `gov`. The quota covers roll calls
+/// at their highest frequency and leaves room for votes. It is separate, so that roll calls cannot
+/// use up [`FREE_ACTS`].
 pub const FREE_GOV_ACTS: u32 = 9000;
-/// Largest payload that counts towards [`FREE_GOV_ACTS`]. An answer that names every candidate fits.
+/// Largest payload that counts towards [`FREE_GOV_ACTS`]. A roll call answer that names every
+/// candidate fits.
 const MAX_GOV_BYTES: usize = 4096;
 
 /// The day of each account's last free transaction in the module `gov`, and its count on that day.
@@ -80,8 +82,8 @@ pub fn execute(
     execute_with(runtime, below, block, &|all| runtime.verify_proofs(all))
 }
 
-/// Like [`execute`], and first passes the transactions that have proofs to `verify`. It must return what
-/// [`Runtime::verify_proofs`] would, and may use several threads.
+/// Like [`execute`], but first passes the transactions that have proofs to `verify`. `verify` must
+/// return the same result as [`Runtime::verify_proofs`], and may use several threads.
 ///
 /// # Errors
 ///
@@ -115,12 +117,15 @@ pub fn execute_with_ids(
     debug_assert_eq!(ids, ids_of(block));
 
     let mut state = Overlay::new(below);
+
     // The state stores the frontier of the block history tree, so the tree can be extended from any snapshot.
     let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
     history.push(&block.parent);
     state.write(keys::history(), &history);
+
     enter_epoch(&mut state, block.epoch);
     state.keep();
+
     let rules = Rules::of(&state)?;
     let proofs = Proofs::verified((runtime, rules.protocol), &block.transactions, verify);
     let mut execution = Execution {
@@ -132,6 +137,7 @@ pub fn execute_with_ids(
         reason: None,
         details: None,
     };
+
     let scheduled = execution.run_due(&mut state);
     let mut outcomes = Vec::with_capacity(block.transactions.len());
     let mut fees = 0u64;
@@ -146,6 +152,7 @@ pub fn execute_with_ids(
         outcomes.push(outcome);
     }
     outcomes.extend(scheduled.into_iter().map(Outcome::Done));
+
     // Fees come out of balances, so they cannot exceed the supply or overflow the fee account.
     if !Rule::LedgerEvents.is_active(rules.protocol)
         && fees > 0
@@ -159,6 +166,7 @@ pub fn execute_with_ids(
     {
         state.keep();
     }
+
     let change = Seats::of(&state).change()?;
     let wake_at = due::next(&state);
     let writes = state.finish()?;
@@ -167,6 +175,7 @@ pub fn execute_with_ids(
         [],
         "an asset's supply must equal the sum of its balances"
     );
+
     let receipts = outcomes.iter().filter_map(|outcome| match outcome {
         Outcome::Done(receipt) => Some(receipt),
         Outcome::Skipped(..) => None,
@@ -187,6 +196,7 @@ pub fn execute_with_ids(
         receipts,
         writes: hash_writes(&writes),
     };
+
     Ok(Executed {
         header,
         outcomes,
@@ -227,6 +237,7 @@ impl Execution<'_> {
         let serve = |caller: u16, request: &Body, context: &mut Context<'_, '_>| {
             runtime.serve(caller, request, context)
         };
+
         let mut ran = Call {
             module,
             protocol,
@@ -238,6 +249,7 @@ impl Execution<'_> {
             max_work,
         }
         .run(state, run);
+
         self.work = self.work.saturating_add(ran.work);
         self.reason = ran.reason.take();
         self.details = ran.details.take();
@@ -254,6 +266,7 @@ impl Execution<'_> {
         if units == 0 {
             return Ok(None);
         }
+
         let asset = self.rules.fees.asset;
         let pot = fee_pot();
         accrual::before_move(
@@ -264,6 +277,7 @@ impl Execution<'_> {
         );
         money::take(state, (&from, &pot), (asset, units), Some(id))
             .inspect_err(|error| self.reason = Some(format!("cannot pay the fee: {error}")))?;
+
         if !Rule::LedgerEvents.is_active(self.rules.protocol) {
             return Ok(None);
         }
@@ -284,16 +298,19 @@ impl Execution<'_> {
         if !(now.0..=now.plus(MAX_VALID_MS).0).contains(&unsigned.valid_until_ms) {
             return Err(Skipped::Expired);
         }
+
         let mut sender =
             signed_for(state, transaction, &unsigned.sender).ok_or(Skipped::NotAllowed)?;
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
         if payer != unsigned.sender {
             signed_for(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
         }
+
         let free_act = free_act((runtime, self.rules.protocol), state, unsigned, now);
         if is_suspended(state, &self.rules, unsigned) && free_act.is_none() {
             return Err(Skipped::Suspended);
         }
+
         match sender.nonce(unsigned.lane) {
             Some(next) if unsigned.nonce < next => return Err(Skipped::Used),
             Some(next) if unsigned.nonce > next => return Err(Skipped::Gap { next }),
@@ -301,11 +318,13 @@ impl Execution<'_> {
             None => return Err(Skipped::NotAllowed),
         }
         sender.advance(unsigned.lane);
+
         // Free system transactions always fit, so that full blocks cannot keep the council out.
         let weight = weight_of((runtime, self.rules.protocol), &unsigned.body);
         if self.work >= BLOCK_WORK && free_act.is_none() || !self.proofs.has_room(weight) {
             return Err(Skipped::BlockFull);
         }
+
         let rules = self.rules;
         let rule = if free_act.is_some() {
             FeeRule::FREE
@@ -321,6 +340,7 @@ impl Execution<'_> {
             }
         };
         let bytes = length(transaction);
+
         // Check the minimum fee: the cost of consuming the nonce without running the body.
         use_up(state);
         let added = state.new_leaves();
@@ -331,6 +351,7 @@ impl Execution<'_> {
         if !can_pay {
             return Err(Skipped::CannotPay { fee: least });
         }
+
         let price = free_act.is_none().then_some(Price { rule, least });
         let bill = Bill::new(runtime, state, rules, unsigned, now, price);
         if bill.is_barred(is_new) {
@@ -354,10 +375,12 @@ impl Execution<'_> {
                 }
             },
         );
+
         let work = ran.work;
         if ran.result == Err(Fault::OutOfWork as u16) {
             self.reason = None;
         }
+
         let code = match bill.settle(state, ran, bytes) {
             Ok((fee, mut events)) => match self.pay(state, (payer, &id), fee) {
                 Ok(paid) => {
@@ -385,6 +408,7 @@ impl Execution<'_> {
             .flatten()
             .collect();
         state.keep();
+
         Ok(Receipt {
             id,
             code,
@@ -394,7 +418,8 @@ impl Execution<'_> {
     }
 }
 
-/// Whether the sender or the fee payer is locked out by a freeze. A suspended seat can still send its free system transactions.
+/// Whether the sender or the fee payer is locked out by a freeze. A suspended validator can still
+/// send its free system transactions.
 fn is_suspended(state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
     Rule::Suspensions.is_active(rules.protocol)
         && [unsigned.sender]
@@ -424,6 +449,7 @@ pub fn would_skip(
     let signed = [unsigned.sender, payer]
         .iter()
         .all(|id| signed_for(&state, transaction, id).is_some());
+
     let rules = Rules::of(&state)?;
     let rule = rules
         .fees
@@ -434,12 +460,14 @@ pub fn would_skip(
             .read::<Account>(&keys::account(&unsigned.sender))
             .is_none();
     let fee = rule.fee(length(transaction), is_new.into());
+
     let is_free = || free_act((runtime, rules.protocol), &state, unsigned, now).is_some();
     let has = || {
         state
             .read::<Holding>(&keys::holding(&payer, rule.asset))
             .map_or(0, |held| held.balance)
     };
+
     let found = if !signed {
         Some(Skipped::NotAllowed)
     } else if is_suspended(&state, &rules, unsigned) && !is_free() {
@@ -527,6 +555,7 @@ pub fn simulate(
         max_fee: u64::MAX,
         ..transaction.unsigned
     };
+
     let none = Digest([0; 32]);
     let transactions = Vec::new();
     let epoch = Seats::of(&state).epoch;
@@ -547,6 +576,7 @@ pub fn simulate(
         reason: None,
         details: None,
     };
+
     let outcome = execution.run(&mut state, &transaction, transaction.unsigned.id());
     state.finish().map(|_| Simulated {
         outcome,
@@ -563,8 +593,11 @@ pub(crate) fn enter_epoch(state: &mut Overlay<'_>, epoch: Epoch) {
     }
 }
 
-/// Returns the key of the sender's count of free transactions, and its value after this one: the day and the count.
-/// Returns `None` unless this is a system transaction of a validator or the council, within the day's allowance.
+/// Returns the state key of the sender's free-transaction counter, and the counter's value after
+/// this transaction: the day and the count.
+///
+/// Returns `None` unless this is a system transaction of a validator or the council, within the
+/// daily quota.
 fn free_act(
     (runtime, protocol): (&dyn Runtime, u16),
     state: &Overlay<'_>,
@@ -576,6 +609,7 @@ fn free_act(
     if *sender != council() {
         Seats::of(state).key_of(sender)?;
     }
+
     let (key, allowance) = match body.module {
         GOV_MODULE if body.payload.len() <= MAX_GOV_BYTES => (GOV_ACTS.key(sender), FREE_GOV_ACTS),
         _ => (keys::free_acts(sender), FREE_ACTS),

@@ -50,7 +50,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Returns the name that programs match on, and what to try.
+    /// Returns the fault's machine-readable name, and a hint for the user.
     pub fn name_and_hint(self) -> (&'static str, &'static str) {
         match self {
             Self::OutOfWork => ("out_of_work", "send several smaller transactions"),

@@ -1,7 +1,8 @@
-//! Frozen accounts. Nothing leaves them, and the claims on their money do not move.
+//! Frozen accounts. No funds can leave a frozen account, and assets that are claims on its money
+//! cannot be moved.
 //!
-//! [`SUSPENDED`] is the flag. The context checks it for every debit, and a user's scheduled action
-//! that meets it waits until a freeze is lifted.
+//! [`SUSPENDED`] lists the frozen accounts. The context checks the list on every debit. A user's
+//! scheduled action that fails this check is postponed until a freeze is lifted.
 
 use std::sync::LazyLock;
 
@@ -12,8 +13,9 @@ use crate::keys::Key;
 use crate::state::Overlay;
 use crate::table::Table;
 
-/// The accounts that can neither send nor pay. One entry has them all, so that a block reads it once.
-/// From protocol 5 on, an account stays in it when its key is replaced, and can then send again.
+/// The accounts that can neither send nor pay. The list is a single entry, so that a block reads it
+/// only once. From protocol 5 on, an account whose key is replaced stays listed, but can send
+/// transactions again.
 pub const SUSPENDED: Table<(), Vec<AccountId>> = Table::new(0, "suspended");
 
 /// The details of each freeze. Needs protocol 5. Internal and unstable.
@@ -31,7 +33,8 @@ pub struct Freeze {
     pub since_ms: u64,
     /// The asset whose holders have a claim on the account's money, such as a merchant's points.
     pub claims: Option<AssetId>,
-    /// Whether the key has been replaced since. Such a key can undo what the earlier key left open.
+    /// Whether the key has been replaced since the freeze. The new key can undo actions that the
+    /// old key left pending.
     pub has_new_key: bool,
 }
 
@@ -44,7 +47,7 @@ pub(crate) fn is_frozen(state: &Overlay<'_>, account: &AccountId) -> bool {
     frozen_accounts(state).contains(account)
 }
 
-/// Whether an account is frozen, and still has the key that it had then.
+/// Whether an account is frozen, and its key has not been replaced since the freeze.
 pub(crate) fn is_locked_out(state: &Overlay<'_>, account: &AccountId) -> bool {
     is_frozen(state, account)
         && !state

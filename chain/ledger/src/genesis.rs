@@ -99,6 +99,7 @@ impl Encode for Genesis {
         self.validators.encode(to)?;
         self.council.encode(to)?;
         self.assets.encode(to)?;
+
         if self.version >= 2 {
             self.predecessor.encode(to)?;
         }
@@ -260,20 +261,24 @@ impl Genesis {
         if !is_known {
             return Err(BadGenesis::Version(self.version));
         }
+
         let validators: Vec<PublicKey> = self
             .validators
             .iter()
             .map(|validator| validator.key)
             .collect();
         ValidatorSet::new(Epoch(0), validators.clone())?;
+
         let mut state = Overlay::new(before);
         let inherited = protocol::version(&state);
         if inherited > protocol {
             return Err(BadGenesis::Downgrade(inherited));
         }
+
         if Rule::StoredProtocol.is_active(protocol) {
             state.put(&PROTOCOL, &(), &protocol);
         }
+
         if let Some(predecessor) = self
             .predecessor
             .as_ref()
@@ -286,6 +291,8 @@ impl Genesis {
                 state.put(&UPGRADED_FROM, &(), &inherited);
             }
         }
+
+        // A successor does not inherit pending changes, former validator sets or the block history.
         state.remove(NEXT_PROTOCOL.key(&()));
         state.remove(NEXT_VALUES.key(&()));
         let last = Seats::of(&state).epoch.0;
@@ -293,6 +300,7 @@ impl Genesis {
             .for_each(|epoch| state.remove(keys::former_seats(Epoch(epoch))));
         state.remove(keys::history());
         state.remove(keys::next_parameters());
+
         state.write(
             keys::seats(),
             &Seats {
@@ -308,14 +316,17 @@ impl Genesis {
             }
             state.write(keys::address(key), address);
         }
+
         let Council { keys, threshold } = self.council.clone();
         state.write(
             keys::account(&council()),
             &Account::shared(council(), keys, threshold)?,
         );
+
         self.make_assets(&mut state)?;
         self.parameters.check(&state)?;
         state.write(keys::parameters(), &self.parameters);
+
         state.keep();
         Ok(state)
     }
@@ -324,11 +335,13 @@ impl Genesis {
         let known = state.read::<u32>(&keys::asset_count()).unwrap_or(0);
         let count = known.saturating_add(u32::try_from(self.assets.len()).unwrap_or(u32::MAX));
         state.write(keys::asset_count(), &count);
+
         for (number, first) in (known..count).zip(&self.assets) {
             let id = AssetId(number);
             if !(1..=MAX_NAME).contains(&first.name.len()) {
                 return Err(BadGenesis::Name(id));
             }
+
             let mut supply = 0u64;
             for (account, units) in &first.balances {
                 let is_reserved =
@@ -341,6 +354,7 @@ impl Genesis {
                 let given = money::give(state, (account, account), (id, *units), None);
                 given.map_err(|_| BadGenesis::Balances(id))?;
             }
+
             let FirstAsset {
                 name,
                 decimals,

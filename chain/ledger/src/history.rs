@@ -27,6 +27,7 @@ fn node(tag: u8, hashes: &[&Digest]) -> Digest {
     for (place, hash) in rest.chunks_exact_mut(32).zip(hashes) {
         place.copy_from_slice(&hash.0);
     }
+
     let length = hashes.len().saturating_mul(32).saturating_add(1);
     Digest(*blake3::hash(bytes.get(..length).unwrap_or(&bytes)).as_bytes())
 }
@@ -94,6 +95,7 @@ impl Frontier {
                 peak = inner(&left, &peak);
             }
         }
+
         self.peaks.push(peak);
         self.count = self.count.saturating_add(1);
     }
@@ -138,6 +140,7 @@ pub fn verify_inclusion(
     if index >= count {
         return false;
     }
+
     let mut at = index;
     let mut last = count.saturating_sub(1);
     let mut own = leaf(hash);
@@ -157,6 +160,7 @@ pub fn verify_inclusion(
         at = at >> 1;
         last = last >> 1;
     }
+
     last == 0 && own == *root
 }
 
@@ -178,6 +182,7 @@ fn subproof(hashes: &[Digest], count: usize, is_known: bool) -> Vec<Digest> {
             vec![root(hashes)]
         };
     }
+
     let at = split(hashes.len()).min(hashes.len());
     let (left, right) = hashes.split_at(at);
     let (mut path, beside) = match count.checked_sub(at) {
@@ -201,11 +206,13 @@ pub fn verify_consistency(
     if first == 0 || first > second {
         return false;
     }
+
     let mut at = first.saturating_sub(1);
     let mut last = second.saturating_sub(1);
     let shift = at.trailing_ones();
     at = at >> shift;
     last = last >> shift;
+
     // If `first` is a power of two, the older tree is a complete subtree, and its root starts the path.
     let mut path = first
         .is_power_of_two()
@@ -215,6 +222,7 @@ pub fn verify_consistency(
     let Some(start) = path.next() else {
         return false;
     };
+
     let mut old = *start;
     let mut new = *start;
     for beside in path {
@@ -234,6 +242,7 @@ pub fn verify_consistency(
         at = at >> 1;
         last = last >> 1;
     }
+
     last == 0 && old == *first_root && new == *second_root
 }
 
@@ -246,6 +255,7 @@ mod tests {
         let hashes: Vec<Digest> = (0..70u8).map(|i| Digest([i; 32])).collect();
         let mut frontier = Frontier::default();
         assert_eq!(frontier.root(), root(&[]));
+
         for (i, hash) in hashes.iter().enumerate() {
             frontier.push(hash);
             let so_far = &hashes[..=i];
@@ -253,6 +263,7 @@ mod tests {
                 (frontier.count(), frontier.root()),
                 (i as u64 + 1, root(so_far))
             );
+
             for (index, hash) in so_far.iter().enumerate() {
                 let path = prove_inclusion(so_far, index).unwrap();
                 let place = (index as u64, so_far.len() as u64);
@@ -260,6 +271,7 @@ mod tests {
                     verify_inclusion(&frontier.root(), place, hash, &path),
                     "{place:?}"
                 );
+
                 assert!(!verify_inclusion(
                     &frontier.root(),
                     place,
@@ -280,6 +292,7 @@ mod tests {
         let hashes: Vec<Digest> = (0..40u8).map(|i| Digest([i; 32])).collect();
         let mut changed = hashes.clone();
         changed[0] = Digest([99; 32]);
+
         for second in 1..=hashes.len() {
             let all = &hashes[..second];
             for first in 1..=second {
@@ -290,6 +303,7 @@ mod tests {
                     verify_consistency((first as u64, old), (second as u64, new), path)
                 };
                 assert!(check(&old, &new, &path), "{first} of {second}");
+
                 let other = root(&changed[..first]);
                 assert!(!check(&other, &new, &path) && !check(&old, &other, &path));
                 let longer = [&path[..], &[new]].concat();

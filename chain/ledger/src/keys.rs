@@ -17,6 +17,7 @@ enum Entry {
     Holding(AssetId),
 }
 
+/// Builds a state key from the first 16 bytes of `table` and the first 16 bytes of `entry`.
 pub(crate) fn join(table: &[u8], entry: &[u8]) -> Key {
     let mut key = [0; 32];
     let halves = table.iter().take(16).chain(entry.iter().take(16));
@@ -203,6 +204,7 @@ mod tests {
             seats(),
             in_table(77, "new", &[0; 16]),
         ];
+
         assert!(
             of_ledger
                 .into_iter()

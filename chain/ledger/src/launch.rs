@@ -11,9 +11,10 @@ use crate::state::{Overlay, State, Writes};
 
 /// The protocol to which a new chain upgrades itself before its first block.
 ///
-/// Clients of release 0.2.0 reject a genesis of a protocol after [`Self::FROM`], and any unknown field. They accept an
-/// empty module section of any name, and the validators' signatures cover that section. A genesis therefore stays at
-/// that protocol, and names a later one in a section such as `[modules.protocol-4]`.
+/// Clients of release 0.2.0 reject a genesis whose protocol is later than [`Self::FROM`], or that
+/// has an unknown field. They do accept an empty module section of any name, which the validators'
+/// signatures cover. A genesis therefore keeps the older protocol version, and requests the later
+/// version with a section such as `[modules.protocol-4]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FirstUpgrade(pub u16);
 
@@ -27,8 +28,9 @@ impl FirstUpgrade {
         format!("{}{}", Self::PREFIX, self.0)
     }
 
-    /// Returns the upgrade that one of a genesis's sections requests. Its protocol may be newer than this release, which
-    /// can then be the chain's client but cannot execute its blocks.
+    /// Returns the upgrade that the genesis's sections request. The protocol may be newer than this
+    /// release supports; the release can then act as a client of the chain, but cannot execute its
+    /// blocks.
     pub fn find<'a>(genesis: &Genesis, sections: impl Iterator<Item = &'a String>) -> Option<Self> {
         let protocol = sections
             .filter_map(|name| name.strip_prefix(Self::PREFIX)?.parse().ok())
@@ -37,7 +39,7 @@ impl FirstUpgrade {
     }
 }
 
-/// The first state of a chain, while its modules add to it.
+/// Builds a chain's initial state: applies the genesis, and then lets each module add its entries.
 pub struct Launch<'a> {
     genesis: &'a Genesis,
     protocol: u16,
@@ -126,11 +128,13 @@ impl<'a> Launch<'a> {
             block: (self.chain, Sequence(0), self.genesis.time),
             origin: (council(), TransactionId([0; 32])),
         };
+
         let ran = call.run(&mut self.state, |context| {
             step(context).map_err(|why| context.reject(u16::MAX, why))
         });
         ran.result
             .map_err(|_| BadGenesis::Section(ran.reason.unwrap_or_default()))?;
+
         self.state.keep();
         Ok(())
     }

@@ -147,6 +147,7 @@ impl LightClient {
         checker: &dyn Checker,
     ) -> Result<(), NotProven> {
         self.check(certified, checker)?;
+
         let Checkpoint { epoch, next, .. } = &certified.checkpoint;
         let Some((_, keys)) = next else { return Ok(()) };
         let next = Epoch(epoch.0.saturating_add(1));
@@ -176,6 +177,7 @@ impl LightClient {
             certificate,
         } = certified;
         let set = self.set(checkpoint.epoch)?;
+
         let vote = &certificate.vote;
         let is_its = vote.kind == VoteKind::Checkpoint
             && vote.sequence == checkpoint.sequence
@@ -183,6 +185,7 @@ impl LightClient {
         if !is_its {
             return Err(NotProven::OtherCheckpoint);
         }
+
         Ok(certificate.verify(&self.chain, set, checker)?)
     }
 
@@ -223,6 +226,7 @@ impl LightClient {
         checker: &dyn Checker,
     ) -> Result<(), NotProven> {
         self.check(certified, checker)?;
+
         let Checkpoint {
             sequence, history, ..
         } = &certified.checkpoint;
@@ -260,6 +264,7 @@ impl LightClient {
             checkpoint,
             checker,
         )?;
+
         let place = (u64::from(*index), u64::from(header.count));
         if !verify_inclusion(&header.receipts, place, &receipt.hash(), in_block) {
             return Err(NotProven::Receipt);

@@ -1,4 +1,4 @@
-//! The mark of an account for which no key signs. Such an account earns no income, because nobody
+//! Marks the accounts that have no signing key. Such an account earns no income, because nobody
 //! could claim it. Needs protocol 5.
 
 use std::sync::LazyLock;
@@ -19,7 +19,7 @@ const MODULE_ACCOUNTS: Table<Position, Intake> = Table::new(0, "module-accounts"
 pub enum Intake {
     /// Any payment, because a decision or a contract can pay out the whole balance.
     Open,
-    /// Only the payments that a module books, because nothing else could leave.
+    /// Only payments that a module records, because any other funds could never be paid out.
     Booked,
 }
 
@@ -29,6 +29,7 @@ pub(crate) fn mark_key(account: &AccountId) -> Key {
     keys::join(&*TABLE, &account.prefix())
 }
 
+/// Returns which payments an account accepts, or `None` if it is not marked as a module account.
 pub(crate) fn intake(state: &Overlay<'_>, account: &AccountId) -> Option<Intake> {
     state.read(&mark_key(account))
 }

@@ -69,7 +69,9 @@ impl LightClient {
         if !is_its {
             return Err(NotProven::OtherBlock);
         }
+
         certificate.verify(self.chain(), self.set(vote.epoch)?, checker)?;
+
         let is_in_block = proposal
             .batches
             .contains(&Batch::digest_of(&found.origin, &found.payload));

@@ -79,6 +79,7 @@ impl PageId {
                 half
             };
         }
+
         Self {
             prefix,
             depth: self.depth.saturating_add(1),
@@ -221,6 +222,7 @@ struct Branch<'a> {
     changes: &'a [Change<'a>],
 }
 
+/// An update in progress: the stored pages, and the pages changed so far.
 struct Update<'a> {
     pages: &'a dyn Pages,
     changed: BTreeMap<PageId, Option<Vec<u8>>>,
@@ -240,6 +242,7 @@ impl Update<'_> {
             }
             Page::Inner(below) => below,
         };
+
         let parts = changes.chunk_by(|(a, _), (b, _)| id.half(a) == id.half(b));
         let parts = parts.filter_map(|part| {
             let half = id.half(part.first()?.0);
@@ -250,6 +253,7 @@ impl Update<'_> {
             })
         });
         let parts: Vec<Branch<'_>> = parts.collect();
+
         let is_large = id == PageId::ROOT && changes.len() >= PARALLEL_THRESHOLD;
         let done = if is_large {
             self.share(id, &parts)?
@@ -261,6 +265,7 @@ impl Update<'_> {
                 *place = changed;
             }
         }
+
         let leaves = below
             .iter()
             .fold(0u64, |sum, below| sum.saturating_add(below.leaves));
@@ -269,6 +274,8 @@ impl Update<'_> {
         if leaves > COLLAPSE_THRESHOLD {
             return Ok(ChildSummary { node, leaves });
         }
+
+        // Few leaves remain, so collapse the subtree into one leaf page.
         let mut all = Vec::new();
         self.take((id, leaves), &mut all)?;
         let all: Vec<UpdatedLeaf<'_>> = all
@@ -309,6 +316,7 @@ impl Update<'_> {
             };
             own.change_each(id, parts).map(|below| (below, own.changed))
         };
+
         let shares = parts.chunks(parts.len().div_ceil(THREADS).max(1));
         let done: Vec<_> = std::thread::scope(|scope| {
             let threads: Vec<_> = shares
@@ -319,6 +327,7 @@ impl Update<'_> {
                 .map(std::thread::ScopedJoinHandle::join)
                 .collect()
         });
+
         let mut all = Vec::with_capacity(parts.len());
         for share in done {
             let (below, mut changed) = share.map_err(|_| {
@@ -348,6 +357,7 @@ impl Update<'_> {
                 leaves: count,
             };
         }
+
         let mut below = [ChildSummary::NOTHING; FANOUT];
         for part in leaves.chunk_by(|a, b| id.half(a.leaf.0) == id.half(b.leaf.0)) {
             let Some(UpdatedLeaf { leaf: (key, _), .. }) = part.first() else {
@@ -358,6 +368,7 @@ impl Update<'_> {
                 *place = self.put(id.child(half), part, known);
             }
         }
+
         self.changed.insert(id, Some(write_inner(&below)));
         ChildSummary {
             node: join(&below),
@@ -375,6 +386,7 @@ impl Update<'_> {
             Some(changed) => changed,
             None => self.pages.page(&id)?,
         };
+
         match Page::read(&present(page, leaves)?).map_err(damaged)? {
             Page::Leaves(leaves, _) => all.extend(leaves.into_iter().map(owned)),
             Page::Inner(below) => {
@@ -400,6 +412,7 @@ fn merge<'a>(leaves: &[Leaf<'a>], changes: &[Change<'a>]) -> Vec<UpdatedLeaf<'a>
             is_new: false,
         })
         .peekable();
+
     for (key, value) in changes {
         while let Some(before) = leaves.next_if(|before| before.leaf.0 < *key) {
             merged.push(before);
@@ -410,6 +423,7 @@ fn merge<'a>(leaves: &[Leaf<'a>], changes: &[Change<'a>]) -> Vec<UpdatedLeaf<'a>
             is_new: true,
         }));
     }
+
     merged.extend(leaves);
     merged
 }

@@ -150,10 +150,12 @@ impl Parameters {
         if !(MAX_TRANSACTION..=MAX_BATCH_BYTES).contains(&(self.max_batch_bytes as usize)) {
             return Err(BadParameters::BatchBytes(self.max_batch_bytes));
         }
+
         let block = u64::from(self.max_batches).saturating_mul(u64::from(self.max_batch_bytes));
         if block > MAX_BLOCK_BYTES as u64 {
             return Err(BadParameters::BlockBytes(block));
         }
+
         let archive_bound = self.archive_bound;
         let interval = self.checkpoint_interval;
         if archive_bound < interval {
@@ -162,6 +164,7 @@ impl Parameters {
                 interval,
             });
         }
+
         let asset = self.fees.asset;
         if self.fees
             == (FeeRule {

@@ -60,7 +60,9 @@ pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Opti
         first: [0; 32],
         depth: 0,
     });
+    // The depth and root of each subtree that still waits for its right sibling.
     let mut open: Vec<(u16, Digest)> = Vec::new();
+
     for (range, mut root) in ranges {
         let largest = expected?;
         if range.first != largest.first || !(largest.depth..=KEY_BITS as u16).contains(&range.depth)
@@ -68,6 +70,7 @@ pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Opti
             return None;
         }
         expected = range.following();
+
         let mut depth = range.depth;
         while let Some((_, left)) = open.pop_if(|(other, _)| *other == depth) {
             depth = depth.checked_sub(1)?;
@@ -75,6 +78,7 @@ pub fn join_ranges(ranges: impl IntoIterator<Item = (KeyRange, Digest)>) -> Opti
         }
         open.push((depth, root));
     }
+
     open.pop()
         .filter(|_| expected.is_none())
         .map(|(_, root)| root)

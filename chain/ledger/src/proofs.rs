@@ -1,8 +1,9 @@
 //! Bounds the zero-knowledge proofs of a block, and verifies them before its transactions run.
 //!
-//! Only a transaction that pays its fee counts towards the bound, so skipped ones cannot keep others out. Which ones
-//! pay is unknown in advance. The first proofs up to the bound are therefore verified together, and any later one that
-//! is admitted after all is verified alone. A block costs at most twice the bound.
+//! Only a transaction that pays its fee counts towards the bound, so skipped transactions cannot
+//! crowd out others. It is not known in advance which transactions will pay. The first proofs up to
+//! the bound are therefore verified as a batch, and any later proof that still gets admitted is
+//! verified individually. Verification thus costs at most twice the bound per block.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use crate::ids::TransactionId;
 use crate::runtime::Runtime;
 use crate::transaction::{Body, Transaction, Unsigned};
 
-/// Maximum total [weight](Runtime::proof_weight) of the proofs that a block executes. Further ones wait for the next.
+/// Maximum total [weight](Runtime::proof_weight) of the proofs in a block. Transactions beyond it
+/// wait for a later block.
 pub const BLOCK_PROOF_WEIGHT: u32 = 8192;
 
 /// A function like [`Runtime::verify_proofs`].
@@ -38,6 +40,7 @@ impl Proofs {
         }
     }
 
+    /// Verifies the block's first proofs as a batch, up to `BLOCK_PROOF_WEIGHT`.
     pub(crate) fn verified(
         rules: (&dyn Runtime, u16),
         all: &[Transaction],
@@ -53,6 +56,7 @@ impl Proofs {
             }
             first.extend((weight > 0).then_some(unsigned));
         }
+
         let results = if first.is_empty() {
             Vec::new()
         } else {
@@ -74,7 +78,7 @@ impl Proofs {
         self.admitted.saturating_add(weight) <= BLOCK_PROOF_WEIGHT
     }
 
-    /// Counts a proof, and returns whether it is valid.
+    /// Adds a proof's weight to the block's total, and returns whether the proof is valid.
     pub(crate) fn admit(
         &mut self,
         runtime: &dyn Runtime,

@@ -65,7 +65,7 @@ impl ModuleParameter {
     ///
     /// # Errors
     ///
-    /// Returns the reason if it is not.
+    /// Returns the reason if the parameter is unknown or the value is out of range.
     pub fn check(known: &[Self], protocol: u16, name: &str, value: u64) -> Result<(), String> {
         let found = known
             .iter()
@@ -73,6 +73,7 @@ impl ModuleParameter {
         let (min, max) = found
             .ok_or_else(|| format!("protocol {protocol} has no parameter {name:?}"))?
             .range;
+
         if (min..=max).contains(&value) {
             return Ok(());
         }
@@ -113,6 +114,7 @@ pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
         state.put(&PROTOCOL, &(), &next);
         state.remove(NEXT_PROTOCOL.key(&()));
     }
+
     if let Some(next) = state.get(&NEXT_VALUES, &()) {
         merge(state, &VALUES, next);
         state.remove(NEXT_VALUES.key(&()));
@@ -137,6 +139,7 @@ impl Rules {
                  {NEWEST_PROTOCOL}; install a newer release and restart; no data was changed"
             )));
         }
+
         Ok(Self {
             protocol,
             fees: Parameters::of(state).fees,

@@ -101,7 +101,7 @@ impl Reader<'_> {
         self.with(|state| state.scan(table, range, max))
     }
 
-    /// Returns the protocol version in force, and that of the next epoch if it differs.
+    /// Returns the protocol version in force, and the next epoch's version if it differs.
     ///
     /// # Errors
     ///
@@ -268,7 +268,8 @@ impl Reader<'_> {
         })
     }
 
-    /// Returns up to `max` of users' scheduled actions that a freeze has postponed, and as many others.
+    /// Lists users' scheduled actions: up to `max` that a freeze has postponed, then up to `max`
+    /// others.
     ///
     /// # Errors
     ///

@@ -94,7 +94,7 @@ rules! {
     IdleModuleAccounts,
     /// A better order displaces the worst of a full book, whatever their sizes.
     EvictOrdersOfAnySize,
-    /// The side of an auction that is left with units competes for the trade.
+    /// In an auction, the side with unmatched units competes for the trade, and so sets the price.
     SurplusSetsPrice,
     /// The treasury follows the mean price of the last day.
     ReferencePrice,
@@ -104,9 +104,9 @@ rules! {
     Growth,
     /// Only active members propose and elect, and only they count for a quorum.
     ActiveElectorate,
-    /// An election needs a turnout, and a candidate a share of it.
+    /// An election needs a minimum turnout, and a candidate needs a minimum share of that turnout.
     Turnout,
-    /// The number of seats stays, and by-elections fill vacant ones.
+    /// The number of seats stays constant, and by-elections fill vacant seats.
     ByElections,
     /// A member can move its seat to another key.
     SeatKeyReplacement,
@@ -142,7 +142,8 @@ rules! {
     Freezes,
     /// The state records when a key was retired, and when staff were removed.
     KeyHistory,
-    /// Accounts without a key are marked. They earn no income, and take only what can leave them.
+    /// Accounts without a key are marked. They earn no income, and accept only payments that can be
+    /// paid out again.
     ModuleAccounts,
     /// A member leaves only without debts, and cannot take back stake or points that customers need.
     SettleBeforeLeaving,

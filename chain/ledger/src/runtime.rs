@@ -37,8 +37,9 @@ pub trait Runtime {
         Err(Fault::Forbidden as u16)
     }
 
-    /// Whether this is a system transaction, which the chain needs from its validators or the council. Each
-    /// of them gets [`FREE_ACTS`](crate::FREE_ACTS) of these free per day, so that no fee setting can lock them out.
+    /// Whether this is a system transaction, which the chain needs from its validators or the
+    /// council. Each validator and the council may send [`FREE_ACTS`](crate::FREE_ACTS) system
+    /// transactions per day for free, so that no fee setting can lock them out.
     fn is_duty(&self, unsigned: &Unsigned) -> bool;
 
     /// Returns the first protocol version that has a module. Before that, none of its transactions is free.
@@ -76,12 +77,13 @@ pub trait Runtime {
         &[RESTRICTED]
     }
 
-    /// Whether an action exists under a protocol. A later one gets no exemption, as in a release that cannot decode it.
+    /// Whether an action exists under a protocol version. An action of a later version gets no
+    /// exemption, which matches an older release that cannot decode it.
     fn knows(&self, _body: &Body, _protocol: u16) -> bool {
         true
     }
 
-    /// Whether an action can do without an allowance, from protocol 4 on.
+    /// Returns whether the action is exempt from needing an allowance. Applies from protocol 4 on.
     fn exemption(&self, _unsigned: &Unsigned) -> Exemption {
         Exemption::Never
     }

@@ -74,11 +74,13 @@ impl Seats {
         if this.epoch >= epoch {
             return false;
         }
+
         state.write(keys::former_seats(this.epoch), &this.keys);
         // Consensus ends an epoch only after the state has requested a change.
         if let Some(next) = this.next.take() {
             this.keys = next.keys;
         }
+
         if let Some(forgotten) = this
             .epoch
             .0
@@ -90,6 +92,7 @@ impl Seats {
             let gone = former.iter().filter(|key| !this.keys.contains(key));
             gone.for_each(|key| state.remove(keys::address(key)));
         }
+
         this.epoch = epoch;
         state.write(keys::seats(), &this);
         true
@@ -144,6 +147,7 @@ impl Seats {
         else {
             return Ok(None);
         };
+
         SetChange::new(asked, keys, rejoined)
             .map(Some)
             .map_err(|error| StateError(error.to_string()))

@@ -60,7 +60,8 @@ impl State for BTreeMap<Key, Vec<u8>> {
     }
 }
 
-/// Like `BTreeMap::range`, which panics if the range ends before it starts.
+/// Like `BTreeMap::range`, but yields nothing instead of panicking if the range ends before it
+/// starts.
 fn within<'a, V>(
     map: &'a BTreeMap<Key, V>,
     keys: &RangeInclusive<Key>,
@@ -90,7 +91,8 @@ impl State for WithWrites<'_> {
     ) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
         let mut found = Vec::new();
         let mut next = Some(*keys.start());
-        // Pages grow while deletions empty them, so the cost follows the deletions before the last entry returned.
+        // Buffered deletions can hide a whole page, so the page size doubles in each round. The
+        // cost then depends only on the deletions before the last entry returned.
         let mut size = max;
         while let Some(first) = next.filter(|first| first <= keys.end() && found.len() < max) {
             let page = self.0.entries(first..=*keys.end(), size)?;
@@ -98,6 +100,7 @@ impl State for WithWrites<'_> {
                 .last()
                 .filter(|_| page.len() == size)
                 .map_or(*keys.end(), |(key, _)| *key);
+
             let wanted = max.saturating_sub(found.len());
             let written = within(self.1, &(first..=last))
                 .filter_map(|(key, value)| Some((*key, value.clone()?)));
@@ -109,6 +112,7 @@ impl State for WithWrites<'_> {
                     .into_iter()
                     .take(wanted),
             );
+
             next = keys::following(last);
             size = size.saturating_mul(2);
         }
@@ -194,12 +198,14 @@ impl<'a> Overlay<'a> {
         let block = WithWrites(self.below, &self.block);
         let state = WithWrites(&block, &self.transaction);
         let last = table.key(&Position(*range.end()));
+
         let mut found = Vec::new();
         let mut next = Some(*range.start());
         while let Some(first) = next.take().filter(|_| found.len() < max) {
             let wanted = max.saturating_sub(found.len());
             let page = state.entries(table.key(&Position(first))..=last, wanted);
             let page = page.map_err(|error| self.fail(error)).unwrap_or_default();
+
             for (key, value) in &page {
                 let position = key.last_chunk().copied().map_or(0, u128::from_be_bytes);
                 next = position.checked_add(1).filter(|_| page.len() == wanted);
@@ -219,6 +225,7 @@ impl<'a> Overlay<'a> {
         if let Some(value) = self.seen.borrow().get(key) {
             return value.clone();
         }
+
         match self.below.get(key) {
             Ok(value) => {
                 self.seen.borrow_mut().insert(*key, value.clone());
@@ -251,6 +258,7 @@ impl<'a> Overlay<'a> {
         self.new_keys().count() as u64
     }
 
+    /// Whether `key` existed before the current transaction.
     fn had_key(&self, key: &Key) -> bool {
         self.block
             .get(key)
@@ -275,7 +283,8 @@ impl<'a> Overlay<'a> {
         self.had_key(&keys::account(id)) || any().is_ok_and(|found| !found.is_empty())
     }
 
-    /// Returns the accounts to which the current transaction adds a key. Only the prefixes of the ids are right.
+    /// Returns the accounts to which the current transaction adds a key. Only the 16-byte prefix of
+    /// each id is meaningful, because a state key does not contain the rest.
     pub(crate) fn new_accounts(&self) -> Vec<AccountId> {
         self.new_keys()
             .map(|key| AccountId(*key))
@@ -330,6 +339,7 @@ mod tests {
             let mut below: BTreeMap<_, _> = stored.iter().map(|(at, value)| (TABLE.key(&Position(*at)), vec![*value])).collect();
             let intruder = keys::holding(&AccountId(TABLE.key(&Position(0))), AssetId(0));
             below.insert(intruder, encode(&Holding::new(AssetId(0))));
+
             let mut state = Overlay::new(&below);
             let mut model = stored;
             for layer in layers {
@@ -343,6 +353,7 @@ mod tests {
                     model.extend(value.map(|value| (at, value)));
                 }
             }
+
             for range in [first..=last, first..=u128::MAX] {
                 let wanted = model.iter().filter(|(at, _)| range.contains(at)).take(max);
                 let wanted: Vec<_> = wanted.map(|(at, value)| (Position(*at), *value)).collect();

@@ -35,6 +35,7 @@ pub fn grow(
     let mut index = count;
     let mut root = leaf(hash);
     let mut full = vec![((level, index), root)];
+
     while index & 1 == 1 {
         let left = subtrees.subtree((level, index & !1))?;
         level = level.saturating_add(1);
@@ -60,6 +61,7 @@ impl TreeBuilder {
         let mut index = self.count;
         let mut root = leaf;
         full((level, index), root);
+
         while index & 1 == 1
             && let Some(left) = self.peaks.pop()
         {
@@ -68,6 +70,7 @@ impl TreeBuilder {
             root = inner(&left, &root);
             full((level, index), root);
         }
+
         self.peaks.push(root);
         self.count = self.count.saturating_add(1);
     }
@@ -93,6 +96,7 @@ fn root_of(subtrees: &dyn Subtrees, first: u64, count: u64) -> Result<Digest, St
         let level = count.trailing_zeros();
         return subtrees.subtree((level as u8, first >> level));
     }
+
     let at = split(count);
     let left = root_of(subtrees, first, at)?;
     let right = root_of(subtrees, first.saturating_add(at), count.saturating_sub(at))?;
@@ -116,6 +120,7 @@ pub fn prove_block(
             "index {index} is out of range for a history of {count} hashes"
         )));
     }
+
     let mut first = 0u64;
     let mut count = count;
     let mut path = Vec::new();
@@ -131,6 +136,7 @@ pub fn prove_block(
             count = count.saturating_sub(at);
         }
     }
+
     path.reverse();
     Ok(path)
 }
@@ -161,6 +167,7 @@ mod tests {
             builder.push(leaf(hash), |id, root| built.push((id, root)));
             assert_eq!(built, full);
             subtrees.extend(full);
+
             let so_far = &hashes[..=count];
             assert_eq!(
                 root_of(&subtrees, 0, so_far.len() as u64).unwrap(),
@@ -176,6 +183,7 @@ mod tests {
                 );
             }
         }
+
         let mut frontier = Frontier::default();
         for (count, hash) in (0..).zip(&hashes) {
             assert_eq!(frontier_at(&subtrees, count).unwrap(), frontier);

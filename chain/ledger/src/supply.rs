@@ -29,6 +29,7 @@ pub(crate) fn unbalanced_assets(
             *change = change.saturating_add(i128::from(held.balance).saturating_mul(sign));
         }
     }
+
     let mut alone = Vec::new();
     for (asset, change) in changes {
         let key = keys::asset(asset);

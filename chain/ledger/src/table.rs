@@ -41,7 +41,8 @@ impl TableKey for Position {
 }
 
 impl<K: TableKey, V: Encode + Decode<()>> Table<K, V> {
-    /// Declares the table `name` of a module. Neither may ever change.
+    /// Declares the table `name` of a module. The module number and the name determine the state
+    /// keys, so they must never change.
     pub const fn new(module: u16, name: &'static str) -> Self {
         Self {
             module,

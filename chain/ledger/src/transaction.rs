@@ -165,6 +165,7 @@ impl Transaction {
         if bytes.len() > MAX_TRANSACTION {
             return Err(Rejected::TooLong(bytes.len()));
         }
+
         let (this, id) = Self::read(bytes)?;
         let Unsigned {
             version,
@@ -181,6 +182,7 @@ impl Transaction {
         if usize::from(lane) >= MAX_LANES {
             return Err(Rejected::Lane(lane));
         }
+
         let rising = this
             .signatures
             .windows(2)
@@ -192,6 +194,7 @@ impl Transaction {
         {
             return Err(Rejected::Signers);
         }
+
         let good = |signed: &Signed| checker.check(&signed.key, &id.0, &signed.signature);
         match this.signatures.iter().position(|signed| !good(signed)) {
             Some(bad) => Err(Rejected::Signature(bad)),

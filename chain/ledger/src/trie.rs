@@ -18,8 +18,9 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::range::KeyRange;
 
-/// Length of a key in bits. `ACCOUNT_BITS` is the length of the prefix that identifies an account.
+/// Length of a key in bits.
 pub(crate) const KEY_BITS: usize = 256;
+/// Length of the key prefix that identifies an account, in bits.
 pub(crate) const ACCOUNT_BITS: usize = 128;
 
 /// Produces the same hashes as nomt-core's `Blake3Hasher`, but passes a node's 64 bytes in one call, which
@@ -52,6 +53,7 @@ pub(crate) fn subtree<'a>(
     build_trie::<Hasher>(depth, pairs.into_iter().map(leaf_of), |_| ())
 }
 
+/// Returns bit `at` of a key, counting from the most significant bit of the first byte.
 pub(crate) fn bit(key: &Key, at: usize) -> bool {
     let byte = key.get(at / 8).copied().unwrap_or(0);
     byte << (at % 8) & 128 != 0
@@ -132,6 +134,7 @@ pub(crate) fn descend<'a>(
         if !goes_on(left) {
             break;
         }
+
         let (zeros, ones) = left.split_at(left.partition_point(|(key, _)| !bit(key, depth)));
         let (own, other) = if bit(towards, depth) {
             (ones, zeros)
@@ -179,6 +182,7 @@ impl KeyProof {
         if depth > KEY_BITS || !in_place || ascend(node, key, &self.beside) != root.0 {
             return Err(BadProof);
         }
+
         Ok(leaf
             .filter(|(found, _)| found == key)
             .map(|(_, value)| value.as_slice()))
@@ -229,6 +233,7 @@ impl AccountProof {
         if depth > KEY_BITS || !(first..=last).contains(&from) {
             return Err(BadProof);
         }
+
         let range = KeyRange::around(&from, depth as u16);
         let rising = self
             .leaves
@@ -237,10 +242,12 @@ impl AccountProof {
         if !rising || !self.leaves.iter().all(|(key, _)| range.contains(key)) {
             return Err(BadProof);
         }
+
         let node = subtree(depth, self.leaves.iter().map(|(key, value)| (key, value)));
         if ascend(node, &from, &self.beside) != root.0 {
             return Err(BadProof);
         }
+
         let mut account = None;
         let mut holdings = Vec::new();
         for (key, value) in self
@@ -255,6 +262,7 @@ impl AccountProof {
             }
         }
         holdings.sort_by_key(|holding| holding.asset);
+
         let next = range
             .following()
             .map(|next| next.first)

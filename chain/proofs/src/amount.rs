@@ -1,4 +1,5 @@
-//! Pedersen commitments to amounts, and aggregated Bulletproofs+ that each amount has at most 64 bits.
+//! Pedersen commitments to amounts, and aggregated Bulletproofs+ range proofs that each amount fits
+//! in 64 bits.
 //!
 //! The group's order has 253 bits, so a sum of a few such amounts cannot wrap.
 
@@ -25,7 +26,7 @@ use crate::{Binding, ProofError};
 /// Maximum number of commitments in one proof.
 pub const MAX_COMMITMENTS: usize = 4;
 const BITS: usize = 64;
-/// The library's limit.
+/// Maximum number of proofs that the library verifies in one batch.
 const MAX_BATCH: usize = 256;
 
 /// A compressed Ristretto point.
@@ -51,17 +52,18 @@ fn parameters(count: usize) -> Option<&'static RangeParameters<RistrettoPoint>> 
 }
 
 fn commit(units: Scalar, blinding: Scalar) -> RistrettoPoint {
-    // This fails only for another number of blinding factors than one.
+    // Cannot fail: the generators expect exactly one blinding factor.
     generators().commit(&units, &[blinding]).unwrap_or_default()
 }
 
+/// Decompresses a commitment. Rejects invalid encodings and the identity.
 fn point(commitment: &Commitment) -> Option<RistrettoPoint> {
     CompressedRistretto(*commitment)
         .decompress()
         .filter(|point| !point.is_identity())
 }
 
-/// What a commitment hides.
+/// The opening of a commitment: the hidden amount, and the seed of its blinding factor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Opening {
     /// The amount.
@@ -109,7 +111,7 @@ pub fn balances(
     check().unwrap_or(false)
 }
 
-/// Returns the length of a proof over `count` commitments. No commitments need no proof.
+/// Returns the length in bytes of a proof over `count` commitments, or 0 if there are none.
 pub fn proof_length(count: usize) -> usize {
     match count {
         0 => 0,
@@ -154,10 +156,12 @@ pub fn prove(
     let statement = statement(&Vec::from_iter(openings.iter().map(Opening::commitment)));
     let statement =
         statement.ok_or_else(|| ProofError::of("a range proof covers 1 to 4 amounts"))?;
+
     let secrets = openings
         .iter()
         .map(|opening| CommitmentOpening::new(opening.units, vec![opening.blinding()]));
     let witness = RangeWitness::init(padded(secrets.collect())).map_err(ProofError::of)?;
+
     let mut random = ChaCha20Rng::from_seed(entropy);
     let proof = RistrettoRangeProof::prove_with_rng(
         &mut transcript(binding),
@@ -168,12 +172,12 @@ pub fn prove(
     Ok(proof.map_err(ProofError::of)?.to_bytes())
 }
 
-/// A range proof with what it is about.
+/// A range proof, with the commitments and the transaction that it applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RangeClaim {
-    /// The transaction.
+    /// The hash of the transaction to which the proof is bound.
     pub binding: Binding,
-    /// Its new commitments.
+    /// The commitments that the transaction creates.
     pub commitments: Vec<Commitment>,
     /// The proof.
     pub proof: Vec<u8>,
@@ -202,6 +206,7 @@ pub fn verify(claims: &[RangeClaim]) -> Vec<bool> {
                 proofs.push(proof);
             }
         }
+
         let batches = places
             .chunks_mut(MAX_BATCH)
             .zip(statements.chunks(MAX_BATCH).zip(proofs.chunks(MAX_BATCH)));
@@ -219,6 +224,7 @@ pub fn verify(claims: &[RangeClaim]) -> Vec<bool> {
     valid
 }
 
+/// Verifies proofs as one batch, and writes the batch's result to every flag in `places`.
 fn verify_batch(
     places: &mut [(&Binding, &mut bool)],
     statements: &[RangeStatement<RistrettoPoint>],
@@ -235,12 +241,13 @@ fn verify_batch(
         VerifyAction::VerifyOnly,
     )
     .is_ok();
+
     places.iter_mut().for_each(|(_, valid)| **valid = holds);
     holds
 }
 
-/// Parses valid claims, and returns a function that only runs the library's batch verification on them. Benchmarks
-/// compare with it.
+/// Parses valid claims, and returns a function that only runs the library's batch verification on
+/// them. Benchmarks use it as a baseline.
 #[doc(hidden)]
 pub fn library_batch(claims: &[RangeClaim]) -> impl Fn() -> bool {
     let statements: Vec<_> = claims
@@ -251,6 +258,7 @@ pub fn library_batch(claims: &[RangeClaim]) -> impl Fn() -> bool {
         .iter()
         .filter_map(|claim| RistrettoRangeProof::from_bytes(&claim.proof).ok())
         .collect();
+
     move || {
         let mut transcripts: Vec<_> = claims
             .iter()
@@ -305,10 +313,12 @@ mod tests {
             proof,
             ..one.clone()
         };
+
         let mut forged: Vec<_> = (0..one.proof.len() + 70)
             .filter(|length| *length != one.proof.len())
             .map(|length| with(one.proof.iter().copied().cycle().take(length).collect()))
             .collect();
+
         for at in (1..one.proof.len()).step_by(32) {
             for field in [&other.proof[at..at + 32], &[0; 32], &[255; 32]] {
                 forged.push(with(
@@ -317,10 +327,12 @@ mod tests {
             }
         }
         forged.extend([0, 2, 3, 255].map(|degree| with([&[degree], &one.proof[1..]].concat())));
+
         forged.push(RangeClaim {
             binding: other.binding,
             ..one.clone()
         });
+
         let [first, second] = one.commitments[..] else {
             panic!()
         };
@@ -344,6 +356,7 @@ mod tests {
             commitments: [&three.commitments[..], &[first]].concat(),
             ..three.clone()
         });
+
         let results = verify(&[&good[..], &forged, &good].concat());
         assert_eq!(
             results,
@@ -357,6 +370,7 @@ mod tests {
         let outputs = [opening(6, 3), opening(1, 4)];
         let [from, to] = [inputs, outputs].map(|all| all.map(|opening| opening.commitment()));
         let offset = offset(&inputs, &outputs);
+
         assert!(balances((&from, 0), (&to, 3), &offset) && balances((&from, 2), (&to, 5), &offset));
         assert!(
             !balances((&from, 0), (&to, 4), &offset) && !balances((&from, 0), (&to, 3), &[255; 32])
@@ -367,7 +381,8 @@ mod tests {
         );
     }
 
-    /// 1 = 2^64 + 1 only in 64-bit arithmetic, and 1 = 2 + (-1) only with an amount that has no range proof.
+    /// An input of 1 cannot fund outputs that sum to 2^64 + 1. It does balance outputs of 2 and -1,
+    /// but -1 has no valid range proof.
     #[test]
     fn sums_do_not_wrap() {
         let input = opening(1, 1);
@@ -379,11 +394,13 @@ mod tests {
             (&outputs.map(|opening| opening.commitment()), 0),
             &offset
         ));
+
         let commitments = vec![
             commit(-Scalar::ONE, outputs[0].blinding()).compress().0,
             outputs[1].commitment(),
         ];
         assert!(balances((&from, 0), (&commitments, 0), &offset));
+
         let proof = prove(&[0; 32], &outputs, [0; 32]).unwrap();
         assert_eq!(
             verify(&[RangeClaim {

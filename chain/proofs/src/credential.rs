@@ -49,7 +49,8 @@ pub fn is_issuer_key(bytes: &[u8]) -> bool {
     public_key(bytes).is_some()
 }
 
-/// The issuer adds nothing to the holder's secret, so a pseudonym stays the same from one credential to the next.
+/// Returns zero as the issuer's contribution to the holder's secret, so that a pseudonym stays the
+/// same from one credential to the next.
 fn no_entropy() -> Result<PseudonymSecret, ProofError> {
     PseudonymSecret::from_bytes(&[0; SCALAR]).map_err(ProofError::of)
 }
@@ -92,6 +93,7 @@ impl IssuerKey {
         if request.len() != REQUEST_BYTES || !starts_with_points(request, 1) {
             return Err(ProofError::of("the holder's request is malformed"));
         }
+
         let secret = self.0.private_key();
         let public = self.0.public_key();
         BlindSignature::<Suite>::blind_sign_with_nym(
@@ -149,11 +151,13 @@ pub fn proof_length(hidden: usize) -> usize {
 }
 
 impl Credential {
+    /// Parses the issuer's key, the holder's secret and the blinding factor.
     fn parts(&self) -> Result<(BBSplusPublicKey, Vec<PseudonymSecret>, BlindFactor), ProofError> {
         let key = public_key(&self.issuer_key).filter(|_| starts_with_points(&self.signature, 1));
         let (Some(key), [secret, blind]) = (key, self.secret.as_chunks().0) else {
             return Err(ProofError::of("the credential is malformed"));
         };
+
         let secret = PseudonymSecret::from_bytes(secret).map_err(ProofError::of)?;
         Ok((
             key,
@@ -208,10 +212,11 @@ impl Credential {
     }
 }
 
-/// The claim that the holder of a credential with these messages has this pseudonym.
+/// A presentation of a credential: proves that the holder of a credential with these messages has
+/// this pseudonym.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Showing {
-    /// The transaction.
+    /// The hash of the transaction to which the proof is bound.
     pub binding: Binding,
     /// The issuer's public key.
     pub issuer_key: Vec<u8>,
@@ -219,7 +224,7 @@ pub struct Showing {
     pub header: Vec<u8>,
     /// Every signed message, or `None` for one that stays hidden.
     pub messages: Vec<Option<Vec<u8>>>,
-    /// What the pseudonym is for.
+    /// The scope of the pseudonym. A holder has one pseudonym per context.
     pub context: Vec<u8>,
     /// The holder's pseudonym in the context.
     pub pseudonym: Vec<u8>,
@@ -237,15 +242,18 @@ impl Showing {
             .filter_map(|(at, message)| Some((at, message.clone()?)));
         let (indexes, messages): (Vec<_>, Vec<_>) = disclosed.unzip();
         let count = self.messages.len();
+
         let check = || {
             let fits =
                 count <= MAX_MESSAGES && self.proof.len() == proof_length(count - indexes.len());
             (fits && self.pseudonym.len() == POINT).then_some(())?;
             (starts_with_points(&self.proof, 3) && starts_with_points(&self.pseudonym, 1))
                 .then_some(())?;
+
             let key = public_key(&self.issuer_key)?;
             let pseudonym = BBSplusPseudonym::from_bytes(&self.pseudonym).ok()?;
             let proof = PoKSignature::<Suite>::from_bytes(&self.proof).ok()?;
+
             let header = Some(&self.header[..]);
             let messages = Some(&messages[..]);
             let indexes = Some(&indexes[..]);

@@ -31,7 +31,8 @@ impl ProofError {
     }
 }
 
-/// Whether anything can be encrypted to this X25519 public key. Libraries fail or panic on a key of small order.
+/// Whether this X25519 public key is usable for encryption. A key of small order is not: libraries
+/// fail or panic on it.
 pub fn is_encryption_key(key: &[u8; 32]) -> bool {
     curve25519_dalek_5::MontgomeryPoint(*key)
         .mul_clamped([1; 32])

@@ -58,6 +58,7 @@ impl Certificate {
                 place.get_or_insert(&own.signature);
             }
         }
+
         let mut signers = vec![0u8; size.div_ceil(8)];
         let mut signatures = Vec::with_capacity(wanted);
         let by_seat = cast
@@ -68,6 +69,7 @@ impl Certificate {
             *signers.get_mut(seat / 8)? |= 1 << (seat % 8);
             signatures.push(*signature);
         }
+
         (signatures.len() == wanted).then_some(Self {
             vote,
             signers,
@@ -105,11 +107,13 @@ impl Certificate {
         if self.seats().any(|seat| set.key(seat).is_none()) {
             return Err(BadCertificate::Malformed);
         }
+
         let found = self.signatures.len();
         let wanted = set.quorum();
         if found < wanted {
             return Err(BadCertificate::TooFew { found, wanted });
         }
+
         let bytes = self.vote.signing_bytes(chain);
         for (seat, signature) in self.seats().zip(&self.signatures) {
             let good = set
@@ -157,17 +161,20 @@ mod tests {
                     .collect::<Vec<_>>(),
                 (0..quorum).collect::<Vec<_>>()
             );
+
             let few = &cast[..quorum - 1];
             assert_eq!(
                 Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), few),
                 None
             );
+
             // Repeated votes from one validator count once.
             let same = vec![cast[0]; usize::from(size)];
             assert_eq!(
                 Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Commit), &same),
                 None
             );
+
             assert_eq!(
                 Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Prepare), &cast),
                 None,
@@ -183,6 +190,7 @@ mod tests {
         let good = Certificate::gather(set.quorum(), set.size(), vote(VoteKind::Checkpoint), &cast)
             .unwrap();
         assert_eq!(good.signers, [0b0101_1011]);
+
         type Change = fn(&mut Certificate);
         let changes: [(Change, BadCertificate); 9] = [
             (
@@ -221,6 +229,7 @@ mod tests {
             change(&mut tampered);
             assert_eq!(tampered.verify(&CHAIN, &set, &Zip215), Err(wanted));
         }
+
         let mut few = good.clone();
         few.signatures.pop();
         few.signers[0] &= !(1 << 6);

@@ -95,6 +95,7 @@ mod tests {
             asked.encode(),
             [14, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]
         );
+
         let batch = crate::Batch {
             origin: [1; 32],
             payload: vec![2; 9],
@@ -104,6 +105,7 @@ mod tests {
             Message::encode_batch(&batch),
             Message::Batch(batch).encode()
         );
+
         let negotiate = Message::Negotiate {
             nonce: Nonce(1),
             epoch: Epoch(2),
@@ -124,15 +126,18 @@ mod tests {
             Message::decode(&stored),
             Ok(Message::Stored(vec![Digest([7; 32])]))
         );
+
         let mut long = stored.clone();
         long.push(0);
         assert_eq!(Message::decode(&long), Err(CodecError::Trailing(1)));
+
         let mut claims = stored;
         claims[4..12].copy_from_slice(&u64::MAX.to_le_bytes());
         assert!(matches!(
             Message::decode(&claims),
             Err(CodecError::Malformed(_))
         ));
+
         assert!(matches!(
             Message::decode(&[]),
             Err(CodecError::Malformed(_))

@@ -82,11 +82,13 @@ impl Config {
         if let Some((name, _)) = least.into_iter().find(|(_, value)| *value == 0) {
             return Err(ConfigError::Zero(name));
         }
+
         let first = self.request_timeout_ms;
         let longest = self.max_timeout_ms;
         if longest < first {
             return Err(ConfigError::Timeouts { first, longest });
         }
+
         let bytes = self.longest_new_view();
         if bytes > MAX_MESSAGE as u64 {
             Err(ConfigError::NewView { bytes })
@@ -103,6 +105,7 @@ impl Config {
         // A length takes eight bytes, an enum tag four and an `Option` tag one.
         let numbers = |n: u64| n * size_of::<Sequence>() as u64;
         let digest = size_of::<Digest>() as u64;
+
         let certificate =
             numbers(3) + 4 + digest + 8 + (MAX_VALIDATORS as u64).div_ceil(8) + 8 + 64 * quorum;
         let proposal =
@@ -170,6 +173,7 @@ mod tests {
     fn invalid_config_is_rejected() {
         let good = Config::default();
         assert_eq!(good.check(), Ok(()));
+
         let checked = |change: fn(&mut Config)| {
             let mut config = good;
             change(&mut config);
@@ -183,11 +187,13 @@ mod tests {
             checked(|c| c.batches_per_seat = 0),
             Err(ConfigError::Zero("batches_per_seat"))
         );
+
         let timeouts = ConfigError::Timeouts {
             first: 2_000,
             longest: 1_999,
         };
         assert_eq!(checked(|c| c.max_timeout_ms = 1_999), Err(timeouts));
+
         let too_long = |checked| matches!(checked, Err(ConfigError::NewView { .. }));
         assert!(too_long(checked(|c| c.checkpoint_interval = 20)));
         assert!(too_long(checked(|c| c.max_batches = 128)));
@@ -220,6 +226,7 @@ mod tests {
             proposal,
             certificate: certificate(VoteKind::Prepare),
         };
+
         let change = ViewChange {
             epoch: Epoch(3),
             view: crate::View(5),
@@ -228,6 +235,7 @@ mod tests {
             seat: Seat(1),
             signature: [0; 64],
         };
+
         let epoch = Epoch(3);
         let view = crate::View(5);
         let signature = [0; 64];
@@ -242,6 +250,7 @@ mod tests {
             epoch,
             new_view: Some(new_view),
         };
+
         assert_eq!(message.encode().len() as u64, config.longest_new_view());
     }
 }

@@ -26,6 +26,7 @@ impl Rbft {
             )
         };
         let slots: Vec<String> = self.log.iter().map(slot).collect();
+
         let waiting = self.batches.waiting().count();
         let pending = self.epoch_end();
         let next = self.proposer.next();
@@ -39,6 +40,7 @@ impl Rbft {
     pub fn recount(&self) -> Result<(), String> {
         self.batches
             .recount(|digest| self.log.proposals().any(|p| p.batches.contains(digest)))?;
+
         let Durable {
             accepted,
             prepared,
@@ -56,6 +58,7 @@ impl Rbft {
                 "a batch index is inconsistent; checks of log, accepted, prepared, committed: {listed:?}"
             ));
         }
+
         let member = &self.member;
         let log = &self.log;
         let batches = &self.batches;
@@ -87,6 +90,7 @@ impl Rbft {
         let Some(seat) = self.member.durable().set.seat_of(key) else {
             return [0, batches, 0];
         };
+
         let own = |votes: &BTreeMap<Seat, SignedVote>| usize::from(votes.contains_key(&seat));
         let votes: usize = self
             .log
@@ -99,6 +103,7 @@ impl Rbft {
             .changes()
             .get(seat)
             .map_or(0, |change| 1 + change.prepared.len());
+
         [
             votes + checkpoints + change,
             batches,

@@ -194,11 +194,13 @@ impl Durable {
                 while self.ended.len() > MAX_ENDED {
                     self.ended.pop_first();
                 }
+
                 self.sets.insert(set.clone());
                 self.set = set.clone();
                 self.base = *base;
                 self.view = View(0);
                 self.new_view = None;
+
                 self.accepted.clear();
                 self.prepared.clear();
                 self.committed.forget(*base);
@@ -220,6 +222,7 @@ impl Durable {
             ended: ended.cloned(),
             rejoins: false,
         };
+
         let oldest = self.sets.iter().next().unwrap_or(&self.set);
         // Last checkpoints of epochs whose validator sets were pruned. The record needs a set, and any will
         // do.
@@ -230,6 +233,7 @@ impl Durable {
         let mut records: Vec<Record> = bare
             .map(|(_, ended)| epoch(oldest, Sequence(0), Some(ended)))
             .collect();
+
         for set in self.sets.iter() {
             let ended = set
                 .epoch()
@@ -243,12 +247,14 @@ impl Durable {
             };
             records.push(epoch(set, base, ended));
         }
+
         records.extend(self.stable.clone().map(Record::Stable));
         records.extend(self.new_view.clone().map(Record::Entered));
         records.push(Record::View {
             epoch: self.set.epoch(),
             view: self.view,
         });
+
         let accepted = self.accepted.values().cloned();
         records.extend(accepted.map(|(proposal, vote)| Record::Accepted { proposal, vote }));
         let prepared = self.prepared.values().cloned();

@@ -58,6 +58,7 @@ impl Evidence {
             first,
             second,
         } = self;
+
         let place = |vote: Vote| Vote {
             digest: Digest([0; 32]),
             ..vote
@@ -69,6 +70,7 @@ impl Evidence {
         {
             return Err(BadEvidence::NoConflict);
         }
+
         first.verify(chain, set, checker)?;
         Ok(second.verify(chain, set, checker)?)
     }
@@ -100,7 +102,9 @@ mod tests {
             assert_eq!(Evidence::decode(&evidence.encode()), Ok(evidence));
             evidence.verify(&CHAIN, &set(4), &Zip215)
         };
+
         assert_eq!(check(1, cast(first, 1), cast(second, 1)), Ok(()));
+
         let harmless = [
             (1, cast(first, 1), cast(first, 1)),
             (1, cast(first, 1), cast(second, 2)),
@@ -131,6 +135,7 @@ mod tests {
         for (seat, first, second) in harmless {
             assert_eq!(check(seat, first, second), Err(BadEvidence::NoConflict));
         }
+
         let forged = SignedVote {
             seat: Seat(1),
             ..cast(second, 2)

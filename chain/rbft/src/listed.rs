@@ -134,6 +134,7 @@ impl<T: Proposed> SequenceMap<T> {
         let Some(old) = self.at.insert(sequence, new) else {
             return;
         };
+
         let new = self.at.get(&sequence).map(Proposed::proposal);
         if new != Some(old.proposal()) {
             self.listed.remove(old.proposal(), sequence);
@@ -182,6 +183,7 @@ mod tests {
                     let batches = batches.into_iter().map(|b| Digest([b; 32])).collect();
                     places.insert((Proposal { batches, ..Proposal::null(Epoch(0), sequence) }, signed));
                 }
+
                 prop_assert!(places.recount(), "{places:?}");
                 for digest in (0..6).map(|b| Digest([b; 32])) {
                     let found = places.values().any(|(proposal, _)| proposal.batches.contains(&digest));

@@ -219,6 +219,7 @@ impl ViewChange {
         for prepared in &self.prepared {
             claims.update(&prepared.certificate.vote.signing_bytes(chain));
         }
+
         let mut bytes = Vec::with_capacity(98);
         bytes.extend_from_slice(b"wmall.rbftviewc1");
         bytes.extend_from_slice(&chain.0.0);
@@ -238,6 +239,7 @@ impl NewView {
         for change in &self.changes {
             changes.update(&change.signing_bytes(chain));
         }
+
         let mut bytes = Vec::with_capacity(96);
         bytes.extend_from_slice(b"wmall.rbftnewvi1");
         bytes.extend_from_slice(&chain.0.0);

@@ -84,12 +84,16 @@ mod tests {
         ]);
         assert_eq!(records, [record(1), record(2), record(3)]);
         assert_eq!((outbox.pop(), outbox.pop()), (Some(drop_of(0)), None));
+
         outbox.synced(1);
         assert_eq!(outbox.pop(), None);
+
         outbox.synced(1);
         assert_eq!((outbox.pop(), outbox.pop()), (Some(drop_of(1)), None));
+
         assert!(outbox.take(vec![drop_of(3)]).is_empty());
         assert_eq!(outbox.pop(), None, "the order stays");
+
         outbox.synced(1);
         assert_eq!(
             (outbox.pop(), outbox.pop(), outbox.len()),

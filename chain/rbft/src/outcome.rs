@@ -34,6 +34,7 @@ impl NewViewPlan {
                 lowest.insert(sequence, (view, prepared.proposal.clone()));
             }
         }
+
         for (sequence, proposal) in &mut outcome.proposals {
             if let Some((_, found)) = lowest.remove(sequence) {
                 *proposal = found;
@@ -52,6 +53,7 @@ impl NewViewPlan {
         let stables = changes.iter().filter_map(|c| c.stable.as_ref());
         let stable = stables.max_by_key(|c| c.vote.sequence).cloned();
         let from = stable.as_ref().map_or(base, |c| c.vote.sequence);
+
         let mut best: BTreeMap<Sequence, (View, &Prepared)> = BTreeMap::new();
         for prepared in changes.iter().flat_map(|c| &c.prepared) {
             let sequence = prepared.proposal.sequence;
@@ -61,6 +63,7 @@ impl NewViewPlan {
                 best.insert(sequence, (view, prepared));
             }
         }
+
         let last = best.keys().next_back().copied().unwrap_or(from);
         let proposal = |sequence: Sequence| {
             let found = best
@@ -74,6 +77,7 @@ impl NewViewPlan {
         let proposals = (from.0..last.0)
             .map(|n| proposal(Sequence(n).next()))
             .collect();
+
         Self {
             stable,
             from,
@@ -139,6 +143,7 @@ mod tests {
             change(1, None, &[(1, 9, 4), (3, 12, 5)]),
             change(2, Some(5), &[(6, 7, 6), (1, 11, 7)]),
         ];
+
         let outcome = NewViewPlan::of(EPOCH, Sequence(0), &changes);
         assert_eq!(outcome.stable, changes[0].stable);
         assert_eq!(outcome.from, Sequence(10));

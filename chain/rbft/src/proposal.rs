@@ -111,6 +111,7 @@ mod tests {
             batches: vec![Digest([1; 32]), Digest([2; 32])],
         };
         let digest = proposal.digest(&chain);
+
         let changes: [fn(&mut Proposal); 5] = [
             |p| p.epoch.0 += 1,
             |p| p.sequence.0 += 1,

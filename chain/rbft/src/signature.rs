@@ -52,6 +52,7 @@ mod tests {
         let mut signature = [0u8; 64];
         signature[0] = 1;
         assert!(Zip215.check(&identity, b"Zcash", &signature));
+
         signature[32] = 1;
         assert!(!Zip215.check(&identity, b"Zcash", &signature));
     }

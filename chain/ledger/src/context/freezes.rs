@@ -1,4 +1,4 @@
-//! The calls that freeze accounts, and that mark the accounts without a key.
+//! The calls that freeze accounts, and that mark module accounts as having no key.
 
 use super::Context;
 use super::governance::{MEMBERS_MODULE, RECOVERY_MODULE, SYSTEM_MODULES};
@@ -10,7 +10,8 @@ use crate::module_account::{Intake, mark_key};
 use crate::money;
 
 impl Context<'_, '_> {
-    /// Stops an account from sending, signing for others and paying, or lets it again. Needs protocol 4.
+    /// Suspends an account or lifts its suspension. A suspended account cannot send, sign for
+    /// others or pay. Needs protocol 4.
     ///
     /// # Errors
     ///
@@ -65,7 +66,8 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Marks an account of a module as one without a key. Needs protocol 5.
+    /// Marks a module's account as having no key, and stops it from earning income. Needs protocol
+    /// 5.
     ///
     /// # Errors
     ///

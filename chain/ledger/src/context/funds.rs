@@ -45,10 +45,12 @@ impl Context<'_, '_> {
     ) -> Result<(), MoneyError> {
         self.step(|this| this.acts_for(from))?;
         self.check_not_frozen(from, asset)?;
-        // A module pays from its own accounts only to those that it has checked when the payment was arranged.
+        // When a module pays from its own account, it has already checked the recipient while
+        // arranging the payment.
         if !self.pots.contains(from) {
             self.check_recipient(to)?;
         }
+
         self.move_units((*from, *to), asset, units)
     }
 
@@ -60,6 +62,7 @@ impl Context<'_, '_> {
         issuer: AccountId,
     ) -> Option<AssetId> {
         self.charge(STEP_WORK).then_some(())?;
+
         let next: u32 = self.state.read(&keys::asset_count()).unwrap_or(0);
         self.state.write(keys::asset_count(), &next.checked_add(1)?);
         self.state.write(
@@ -93,6 +96,7 @@ impl Context<'_, '_> {
         {
             return Err(Fault::AboveCap.into());
         }
+
         accrual::before_move(
             self.state,
             (self.protocol, self.time),
@@ -101,6 +105,7 @@ impl Context<'_, '_> {
         );
         money::change_supply(self.state, asset, |supply| supply.checked_add(units))?;
         money::give(self.state, (to, to), (asset, units), Some(&self.id))?;
+
         self.record(&LedgerEvent::Issue {
             asset,
             to: *to,
@@ -154,6 +159,7 @@ impl Context<'_, '_> {
         self.destroy(from, asset, units)
     }
 
+    /// Burns units. The caller has checked that it may debit `from`.
     fn destroy(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
         accrual::before_move(
             self.state,
@@ -161,9 +167,11 @@ impl Context<'_, '_> {
             (Some(from), None),
             (asset, units),
         );
+
         let taken = money::take(self.state, (from, from), (asset, units), Some(&self.id));
         self.explained(taken)?;
         money::change_supply(self.state, asset, |supply| supply.checked_sub(units))?;
+
         self.record(&LedgerEvent::Burn {
             asset,
             from: *from,
@@ -172,8 +180,8 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Gives an asset its symbol, cap and option to freeze. Only an asset without a supply can get the latter two,
-    /// except at genesis.
+    /// Sets an asset's symbol, its supply cap and whether it is freezable. Except at genesis, an
+    /// asset can be capped or made freezable only while its supply is zero.
     ///
     /// # Errors
     ///
@@ -186,6 +194,7 @@ impl Context<'_, '_> {
         self.step(|this| {
             this.state.get(&ASSET_TERMS, &asset).is_none() && (is_new || !binds_holders)
         })?;
+
         if !is_symbol(&terms.symbol) {
             return Err(Fault::BadSymbol.into());
         }
@@ -195,6 +204,7 @@ impl Context<'_, '_> {
         if terms.cap.is_some_and(|cap| known.supply > cap) {
             return Err(Fault::AboveCap.into());
         }
+
         self.state.put(&SYMBOLS, &terms.symbol, &asset);
         self.state.put(&ASSET_TERMS, &asset, terms);
         Ok(())
@@ -226,6 +236,7 @@ impl Context<'_, '_> {
     ) -> Result<(), MoneyError> {
         self.of_issuer(asset)?;
         self.step(|this| this.is_freezable(asset))?;
+
         let key = FROZEN.key(&(asset, account.prefix()));
         if frozen {
             self.state.write(key, &())
@@ -253,8 +264,9 @@ impl Context<'_, '_> {
                 .is_some_and(|terms| terms.freezable)
     }
 
-    /// Like [`Self::transfer`], for units that a module's account gives back to their owner. A freeze of the merchant
-    /// behind them does not prevent that, because they pass to nobody else. Internal and unstable.
+    /// Like [`Self::transfer`], for units that a module's account returns to their owner. This
+    /// works even if the merchant behind the asset is frozen, because the units do not change
+    /// owner. Internal and unstable.
     #[doc(hidden)]
     pub fn give_back(
         &mut self,
@@ -308,7 +320,8 @@ impl Context<'_, '_> {
         }
     }
 
-    /// Like [`Self::check_account`], but accepts the accounts that the module has asked for.
+    /// Like [`Self::check_account`], but also accepts module accounts obtained through `pot` or
+    /// `payee`.
     pub(super) fn check_recipient(&self, id: &AccountId) -> Result<(), Fault> {
         if self.pots.contains(id) || self.payees.contains(id) {
             Ok(())
@@ -338,6 +351,7 @@ impl Context<'_, '_> {
         if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
             return self.explained(Err(MoneyError::UnknownAsset(asset)));
         }
+
         if self.is_active(Rule::IdleModuleAccounts) && self.pots.contains(&to) {
             accrual::exclude(self.state, self.time, &to, asset);
         }
@@ -347,9 +361,11 @@ impl Context<'_, '_> {
             (Some(&from), Some(&to)),
             (asset, units),
         );
+
         let taken = money::take(self.state, (&from, &to), (asset, units), Some(&self.id));
         self.explained(taken)?;
         money::give(self.state, (&to, &from), (asset, units), Some(&self.id))?;
+
         self.record(&LedgerEvent::Transfer {
             asset,
             from,

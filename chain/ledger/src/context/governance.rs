@@ -30,7 +30,8 @@ pub(crate) const GOV_MODULE: u16 = 16;
 pub(super) const RECOVERY_MODULE: u16 = 22;
 
 impl Context<'_, '_> {
-    /// Charges a change. If another module attempts it, the transaction fails and the change is rolled back.
+    /// Charges one step, and checks that the caller is a system module or `gov`. For any other
+    /// module, the transaction fails and is rolled back, even if this error is ignored.
     fn govern(&mut self) -> Result<(), Fault> {
         self.step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE)
     }
@@ -55,6 +56,7 @@ impl Context<'_, '_> {
     /// Returns the reason if a parameter is unknown or out of range.
     pub fn change_module_parameters(&mut self, changes: Vec<(String, u64)>) -> Result<(), String> {
         self.govern().map_err(|fault| fault.to_string())?;
+
         // From protocol 4, the chain's own parameters can be named too, so that two decisions do not undo each other.
         if self.is_active(Rule::NamedChainParameters) {
             let pending = self
@@ -65,6 +67,7 @@ impl Context<'_, '_> {
                 return self.change_parameters(&next).map_err(|why| why.to_string());
             }
         }
+
         for (name, value) in &changes {
             ModuleParameter::check(self.parameters, self.protocol, name, *value)?;
         }
@@ -122,6 +125,7 @@ impl Context<'_, '_> {
     /// - [`SeatsError::Set`] if the keys are not a valid validator set.
     pub fn change_seats(&mut self, keys: Vec<PublicKey>) -> Result<(), SeatsError> {
         let _ = self.govern();
+
         let mut seats = self.seats();
         self.explained(seats.ask(NextSeats {
             asked: self.sequence,
@@ -141,6 +145,7 @@ impl Context<'_, '_> {
     /// - [`SeatsError::TooSoon`] if the last rejoin was less than ten minutes ago.
     pub fn rejoin(&mut self, key: PublicKey, nonce: Nonce) -> Result<(), SeatsError> {
         let _ = self.govern();
+
         let mut seats = self.seats();
         let keys = seats.keys.clone();
         seats.ask(NextSeats {
@@ -149,6 +154,7 @@ impl Context<'_, '_> {
             rejoined: vec![(key, nonce)],
         })?;
         seats.rejoin(self.time)?;
+
         self.state.write(keys::seats(), &seats);
         Ok(())
     }
@@ -188,11 +194,13 @@ impl Context<'_, '_> {
     ) -> Result<(), BadKeys> {
         self.step(|this| this.module == EQUITY_MODULE)
             .map_err(|_| BadKeys)?;
+
         let id = pot(self.module, name);
         let mut account = match self.state.read(&keys::account(&id)) {
             Some(known) => known,
             None => Account::shared(id, keys.clone(), threshold)?,
         };
+
         account.set_keys(keys, threshold)?;
         self.state.write(keys::account(&id), &account);
         Ok(())
@@ -207,6 +215,7 @@ impl Context<'_, '_> {
         let (Ok(()), Authority::Transaction(transaction)) = (self.govern(), self.authority) else {
             return Err(BadKeys);
         };
+
         // The sender's account exists, because it has just used a nonce.
         let key = keys::account(&transaction.unsigned.sender);
         let mut account: Account = self.state.read(&key).ok_or(BadKeys)?;
@@ -221,7 +230,8 @@ impl Context<'_, '_> {
         self.read_key(&keys::account(id))
     }
 
-    /// Makes `key` the only key of an account. A frozen account can then send again. Before protocol 5, that lifts the freeze.
+    /// Makes `key` the only key of an account. A frozen account can then send again. Before
+    /// protocol 5, replacing the key also lifts the freeze.
     ///
     /// # Errors
     ///
@@ -229,6 +239,7 @@ impl Context<'_, '_> {
     pub fn replace_key(&mut self, id: &AccountId, key: PublicKey) -> Result<(), BadKeys> {
         self.step(|this| this.module == RECOVERY_MODULE)
             .map_err(|_| BadKeys)?;
+
         let mut account = self
             .account(id)
             .map_or_else(|| Account::shared(*id, vec![key], 1), Ok)?;
@@ -239,6 +250,7 @@ impl Context<'_, '_> {
         if !self.is_active(Rule::Freezes) {
             return self.set_suspended(id, false).map_err(|_| BadKeys);
         }
+
         if let Some(freeze) = self.state.get(&FREEZES, id) {
             self.state.put(
                 &FREEZES,
@@ -252,7 +264,8 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Records until when the keys that an account loses have counted. A freeze ends that early.
+    /// Records the retirement time of each key of `account` that is not in `kept`: now, or the
+    /// start of the freeze if the account is locked out.
     fn retire_keys(&mut self, account: &Account, kept: &[PublicKey]) {
         if !self.is_active(Rule::KeyHistory) {
             return;

@@ -6,8 +6,9 @@ use super::{Authority, Context};
 use crate::money;
 
 impl Context<'_, '_> {
-    /// Runs `guest` as if the module's account `name` had sent the transaction. No signer can be debited meanwhile. A
-    /// module that serves a [call](Self::call) may call a third one, as it may for any sender.
+    /// Runs `guest` as if the module's account `name` had sent the transaction. No signer can be
+    /// debited meanwhile. A module that serves the guest's [call](Self::call) may call a third
+    /// module, as it could for any other sender.
     pub fn as_pot<T>(&mut self, name: &str, guest: impl FnOnce(&mut Self) -> T) -> T {
         let account = money::pot(self.module, name);
         let sender = replace(&mut self.sender, account);
@@ -15,7 +16,9 @@ impl Context<'_, '_> {
         let pots = take(&mut self.pots);
         let payees = take(&mut self.payees);
         let may_nest = replace(&mut self.may_nest, true);
+
         let result = guest(self);
+
         self.sender = sender;
         self.authority = authority;
         self.pots = pots;
@@ -24,8 +27,11 @@ impl Context<'_, '_> {
         result
     }
 
-    /// Charges `limit`, and runs `guest` with that much work. Returns its result and the work that it used, or `None` if
-    /// a limit was exceeded. Some of its writes may then be missing, so the caller must fail unless it only reads.
+    /// Charges `limit` up front, and runs `guest` with that work budget.
+    ///
+    /// Returns the guest's result and the work used, or `None` if a limit was exceeded. In that
+    /// case some of the guest's writes may be missing, so the caller must fail unless the guest
+    /// only reads.
     pub fn prepaid<T>(
         &mut self,
         limit: u64,
@@ -34,6 +40,7 @@ impl Context<'_, '_> {
         self.charge(limit).then_some(())?;
         let paid = self.work.take();
         let max_work = replace(&mut self.max_work, limit);
+
         let result = guest(self);
         let used = self.work.replace(paid);
         self.max_work = max_work;

@@ -24,8 +24,10 @@ impl Context<'_, '_> {
     pub fn place_hold(&mut self, terms: HoldTerms) -> Result<u64, MoneyError> {
         self.charge(2 * STEP_WORK);
         self.check_recipient(&terms.payee)?;
+
         let holds = self.payee(0, HOLDS_ACCOUNT);
         self.transfer((&terms.payer, &holds), terms.asset, terms.units)?;
+
         let id = self
             .state
             .get(&LAST_HOLD, &())
@@ -42,9 +44,11 @@ impl Context<'_, '_> {
                 },
             )
             .0;
+
         if !self.pots.contains(&terms.payee) {
             self.appoint(terms.payee);
         }
+
         self.state.put(&LAST_HOLD, &(), &id);
         self.state.put(
             &HOLDS,
@@ -55,6 +59,7 @@ impl Context<'_, '_> {
                 expiry,
             },
         );
+
         self.record(&LedgerEvent::Hold {
             hold: id,
             state: HoldState::Placed,
@@ -67,7 +72,8 @@ impl Context<'_, '_> {
     ///
     /// # Errors
     ///
-    /// [`Fault::UnknownHold`] if there is none, also if it is past its time and waits for the ledger to release it.
+    /// [`Fault::UnknownHold`] if the module has no such hold, or the hold has expired but is not
+    /// yet released.
     pub fn hold(&self, id: u64) -> Result<HoldTerms, Fault> {
         self.own_hold(id).map(|hold| hold.terms)
     }
@@ -106,6 +112,7 @@ impl Context<'_, '_> {
             ..
         } = hold.terms;
         self.check_not_frozen(&payer, asset)?;
+
         hold.terms.units = has.checked_sub(units).ok_or(MoneyError::TooLittle {
             asset,
             has,
@@ -124,7 +131,7 @@ impl Context<'_, '_> {
         self.close_hold((id, self.own_hold(id)?), HoldState::Voided, 0)
     }
 
-    /// Runs the ledger's scheduled action for a hold.
+    /// Closes an expired hold and refunds its payer. Runs as a scheduled action of the ledger.
     pub(super) fn expire(&mut self, id: u64) -> Result<(), MoneyError> {
         let hold = self
             .get(&HOLDS, &Position(id.into()))
@@ -141,6 +148,7 @@ impl Context<'_, '_> {
         self.charge(3 * STEP_WORK)
             .then_some(())
             .ok_or(Fault::OutOfWork)?;
+
         let HoldTerms {
             payer,
             payee,
@@ -153,12 +161,14 @@ impl Context<'_, '_> {
             has: units,
             wanted: paid,
         }))?;
+
         for (to, units) in [(payee, paid), (payer, rest)]
             .into_iter()
             .filter(|(_, units)| *units > 0)
         {
             self.move_units((held(), to), asset, units)?;
         }
+
         due::cancel(self.state, Priority::User, 0, Position(hold.expiry));
         self.state.remove(HOLDS.key(&Position(id.into())));
         self.record(&LedgerEvent::Hold {

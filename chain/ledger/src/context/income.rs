@@ -20,6 +20,7 @@ impl Context<'_, '_> {
         self.step(|this| {
             this.is_active(Rule::Dividends) && supply == 0 && this.state.get(&STREAM, &()).is_none()
         })?;
+
         let module = self.module;
         let idle = idle.iter().map(AccountId::prefix).collect();
         let stream = Stream {
@@ -36,7 +37,8 @@ impl Context<'_, '_> {
         Ok(())
     }
 
-    /// Returns the stream as of this block, if the module `may` change it.
+    /// Returns the stream advanced to this block's time, if the predicate allows the module to
+    /// change it.
     fn stream(&mut self, may: impl FnOnce(&Self, &Stream) -> bool) -> Result<Stream, Fault> {
         let stream = self.state.get(&STREAM, &());
         self.step(|this| stream.as_ref().is_some_and(|stream| may(this, stream)))?;
@@ -67,6 +69,7 @@ impl Context<'_, '_> {
         let stream = self.stream(|this, stream| {
             stream.module == this.module && !stream.is_idle(this.state, account)
         })?;
+
         let mut share = stream.share(self.state, account);
         let units = share.take();
         self.state.put(&SHARES, &account.prefix(), &share);
@@ -74,7 +77,8 @@ impl Context<'_, '_> {
         Ok(units)
     }
 
-    /// Lets `units` in the module's idle account `pot` earn for `owner`, instead of the units set before.
+    /// Sets how many units in the module's idle account `pot` earn income for `owner`, replacing
+    /// the previous amount.
     ///
     /// # Errors
     ///
@@ -90,12 +94,14 @@ impl Context<'_, '_> {
                 && stream.is_idle(this.state, pot)
                 && !stream.is_idle(this.state, owner)
         })?;
+
         let mut share = stream.share(self.state, owner);
         stream.earning = stream
             .earning
             .saturating_sub(share.deposited)
             .saturating_add(units);
         share.deposited = units;
+
         self.state.put(&SHARES, &owner.prefix(), &share);
         self.state.put(&STREAM, &(), &stream);
         Ok(())

@@ -38,11 +38,14 @@ pub const TRANSACTION_WORK: u64 = 2 << 20;
 /// Work after which a block starts no further transaction. A byte of a receipt costs at least one unit, so this
 /// also bounds the size of a block's receipts.
 pub const BLOCK_WORK: u64 = 14 << 20;
-/// Work of a transaction itself, and of reading an entry, writing one, and moving funds or changing the ledger's
-/// own tables. Each byte of a value or an event costs one more unit.
+/// The fixed work of a transaction itself. On top of the fixed charges, each byte of a value or an
+/// event costs one unit.
 const BASE_WORK: u64 = 256;
+/// The work of reading an entry.
 const READ_WORK: u64 = 64;
+/// The work of writing an entry.
 const WRITE_WORK: u64 = 128;
+/// The work of one step: moving funds, or changing the ledger's own tables.
 const STEP_WORK: u64 = 512;
 
 /// On whose authority a module runs.
@@ -53,7 +56,7 @@ pub(crate) enum Authority<'a> {
     Account(AccountId),
     /// A scheduled action has no signers.
     Schedule,
-    /// All members have agreed to the genesis.
+    /// The genesis, which acts for every account because all members have agreed to it.
     Genesis,
 }
 
@@ -70,13 +73,13 @@ pub struct Context<'a, 'b> {
     parameters: &'a [ModuleParameter],
     /// `None` while a call is being served, and in the genesis.
     serve: Option<Serve<'a>>,
-    /// Whether the module that serves the next call may call a third one.
+    /// Whether the module that serves the next call may call a third module.
     may_nest: bool,
     /// The result code of a failed call. The transaction then fails, whatever the caller returns.
     failed_call: Option<u16>,
-    /// The module's accounts that it has asked for.
+    /// The running module's own accounts, obtained through `pot`. The module may debit them.
     pots: Vec<AccountId>,
-    /// The modules' accounts that it has declared to pay; see [`Self::payee`].
+    /// The module accounts that the running module may pay; see [`Self::payee`].
     payees: Vec<AccountId>,
     work: Cell<u64>,
     max_work: u64,
@@ -98,7 +101,7 @@ pub struct Context<'a, 'b> {
     pub id: TransactionId,
 }
 
-/// What a context is created from.
+/// One invocation of a module: the inputs from which its `Context` is created.
 pub(crate) struct Call<'a> {
     pub(crate) module: u16,
     pub(crate) protocol: u16,
@@ -163,8 +166,12 @@ impl<'a> Call<'a> {
             sender,
             id,
         };
+
         context.charge(BASE_WORK);
         let done = module(&mut context).and(context.failed_call.map_or(Ok(()), Err));
+
+        // Exceeding the work limit or attempting a forbidden step overrides the module's own
+        // result.
         let fault = if context.charge(0) {
             context.has_trespassed.then_some(Fault::Forbidden)
         } else {
@@ -216,7 +223,8 @@ impl Context<'_, '_> {
         code
     }
 
-    /// Records a failure's data for a simulation, in the runtime's encoding. `reason` counts unless a step gave one.
+    /// Records a failure's data for a simulation, in the runtime's encoding. `reason` is used only
+    /// if no reason has been recorded yet.
     pub fn attach_details(&mut self, details: Vec<u8>, reason: String) {
         self.details = Some(details);
         self.reason.get_or_insert(reason);
@@ -236,11 +244,13 @@ impl Context<'_, '_> {
         self.work.get() <= self.max_work
     }
 
-    /// Charges one step, and checks that the module `may` take it. Protocol 1 allows everything.
+    /// Charges one step, and checks the module's permission with the predicate. Protocol 1 allows
+    /// everything.
     fn step(&mut self, may: impl FnOnce(&Self) -> bool) -> Result<(), Fault> {
         if !self.charge(STEP_WORK) {
             return Err(Fault::OutOfWork);
         }
+
         self.has_trespassed |= self.is_active(Rule::Confinement) && !may(self);
         if self.has_trespassed {
             Err(Fault::Forbidden)
@@ -266,8 +276,8 @@ impl Context<'_, '_> {
         pot
     }
 
-    /// Returns an account of any module, and allows paying it. The caller must see that the payment is booked.
-    /// Internal and unstable.
+    /// Returns an account of any module, and allows paying it. The caller must ensure that the
+    /// payment is booked. Internal and unstable.
     #[doc(hidden)]
     pub fn payee(&mut self, module: u16, name: &str) -> AccountId {
         let account = money::pot(module, name);
@@ -310,16 +320,20 @@ impl Context<'_, '_> {
     pub fn call(&mut self, request: &Body) -> Result<(), u16> {
         self.step(|this| this.serve.is_some())
             .map_err(|fault| fault as u16)?;
+
         let serve = self.serve.take().ok_or(Fault::Forbidden as u16)?;
         let caller = std::mem::replace(&mut self.module, request.module);
         let pots = std::mem::take(&mut self.pots);
         let may_nest = std::mem::take(&mut self.may_nest);
         self.serve = may_nest.then_some(serve);
+
         let served = serve(caller, request, self);
+
         self.may_nest = may_nest;
         self.serve = Some(serve);
         self.module = caller;
         self.pots = pots;
+
         self.failed_call = self.failed_call.or(served.err());
         served
     }
@@ -334,7 +348,8 @@ impl Context<'_, '_> {
         self.charge(READ_WORK).then(|| self.state.read(key))?
     }
 
-    /// Whether the module may write `bytes` bytes to a table of `owner`.
+    /// Charges a write of `bytes` bytes to a table of `owner`, and returns whether the write is
+    /// allowed.
     fn may_write(&mut self, owner: u16, bytes: usize) -> bool {
         self.has_trespassed |= self.is_active(Rule::Confinement) && owner != self.module;
         self.charge(WRITE_WORK.saturating_add(bytes as u64)) && !self.has_trespassed
@@ -393,6 +408,7 @@ impl Context<'_, '_> {
         if !self.charge(READ_WORK.saturating_mul((max as u64).saturating_add(1))) {
             return Vec::new();
         }
+
         let mut found = self.state.scan(table, range, max);
         found.retain(|(_, value)| self.charge(length(value) as u64));
         found
@@ -409,15 +425,15 @@ impl Context<'_, '_> {
         }
     }
 
-    /// Emits an event of the ledger. The work of its step covers it.
+    /// Emits a ledger event. Its work is included in the charge for the step that caused it.
     fn record(&mut self, event: &LedgerEvent) {
         if self.is_active(Rule::LedgerEvents) {
             self.events.push(event.event());
         }
     }
 
-    /// Gives an account an allowance on a restricted chain, because the action gives it a right or a duty. An account that
-    /// the action pays gets one without this call.
+    /// Gives an account an allowance on a restricted chain, because the action gives the account a
+    /// right or a duty. Accounts that the action pays get an allowance without this call.
     pub fn appoint(&mut self, account: AccountId) {
         self.appointed.push(account);
     }

@@ -63,7 +63,8 @@ impl Context<'_, '_> {
             && due::cancel(self.state, Priority::User, self.module, action).is_some()
     }
 
-    /// Cancels a named action, and returns its payload. One that was scheduled before protocol 4 is not found.
+    /// Cancels a named action, and returns its payload. Actions scheduled before protocol 4 cannot
+    /// be found by name.
     pub fn cancel_named(
         &mut self,
         priority: Priority,
@@ -91,7 +92,8 @@ impl Context<'_, '_> {
         }
     }
 
-    /// Runs a scheduled action of the ledger itself. The length of its payload tells its kind.
+    /// Runs a scheduled action of the ledger itself. The payload's length identifies the action: a
+    /// `u128` resumes postponed actions from that position, and a `u64` expires that hold.
     pub(crate) fn run_own(&mut self, payload: &[u8]) -> Result<(), Fault> {
         if let Ok(from) = decode(payload) {
             self.resume_postponed(from);
@@ -112,6 +114,7 @@ impl Context<'_, '_> {
         if !self.charge(STEP_WORK.saturating_add(payload.len() as u64)) {
             return Position(0);
         }
+
         let body = Body {
             module: self.module,
             payload,

@@ -37,7 +37,9 @@ impl Execution<'_> {
                 max_work = max_work.min(self.work.saturating_add(share));
             }
         }
+
         self.drain(state, Priority::User, max_work, &mut receipts);
+
         if Rule::LedgerEvents.is_active(self.rules.protocol) {
             receipts
         } else {
@@ -45,11 +47,13 @@ impl Execution<'_> {
         }
     }
 
+    /// Schedules the runtime's migrations as system actions, once after each protocol upgrade.
     fn schedule_migrations(&self, state: &mut Overlay<'_>) {
         let Some(from) = state.get(&UPGRADED_FROM, &()) else {
             return;
         };
         state.remove(UPGRADED_FROM.key(&()));
+
         for body in self.runtime.migrations(from) {
             let due = Due::new(
                 self.block.time,
@@ -63,6 +67,8 @@ impl Execution<'_> {
         state.keep();
     }
 
+    /// Runs due actions of one priority until none is left, or the block reaches its limit of
+    /// actions or `max_work`.
     fn drain(
         &mut self,
         state: &mut Overlay<'_>,
@@ -75,11 +81,14 @@ impl Execution<'_> {
         } else {
             DUE_AT_ONCE
         };
+
         let mut cursor = Cursor::new(priority);
         while receipts.len() < max
             && self.work < max_work
             && let Some((place, due)) = cursor.pop(state, self.block.time)
         {
+            // Keep the removal from the queue, so that rolling back a failed action does not
+            // restore it.
             state.keep();
             receipts.extend(self.run_one(state, place, due, priority, receipts.len() as u32));
             cursor.rewind(state);
@@ -87,6 +96,7 @@ impl Execution<'_> {
         }
     }
 
+    /// Runs a scheduled action and returns its receipt, or `None` if a freeze postpones the action.
     fn run_one(
         &mut self,
         state: &mut Overlay<'_>,
@@ -134,6 +144,7 @@ impl Execution<'_> {
             .map(|emitted| events.extend(emitted))
             .err()
             .unwrap_or(0);
+
         if code != 0 {
             state.discard();
             if Rule::FailureRecords.is_active(self.rules.protocol) {
@@ -157,6 +168,7 @@ impl Execution<'_> {
                 allowance::refill(state, &events, &ran.appointed);
             }
         }
+
         Receipt::id_of_scheduled(&events).map(|id| Receipt {
             id,
             code,

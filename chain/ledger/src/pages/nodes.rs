@@ -63,6 +63,8 @@ impl<'a> Nodes<'a> {
         self.above(self.top, 0..self.leaves.len())
     }
 
+    /// Returns the node at `depth` above the leaves in `range`, reusing a cached node if those
+    /// leaves are unchanged.
     fn above(&mut self, depth: usize, range: Range<usize>) -> Node {
         let leaves = self.leaves.get(range.clone()).unwrap_or_default();
         let (first, last) = match leaves {
@@ -80,10 +82,12 @@ impl<'a> Nodes<'a> {
             }
             [first, .., last] => (first.leaf.0, last.leaf.0),
         };
+
         let end = common(first, last);
         if end.saturating_sub(depth) < LONG && depth != self.top.saturating_add(QUARTER) {
             return self.join((depth, end), range);
         }
+
         let is_known =
             |s: &&Shortcut<'_>| (s.leaves, s.depth) == (leaves.len(), depth) && s.first == first;
         let node = match self.known.iter().find(is_known) {
@@ -93,6 +97,7 @@ impl<'a> Nodes<'a> {
             }
             _ => self.join((depth, end), range.clone()),
         };
+
         self.shortcuts.push((
             range.start as u8,
             Shortcut {
@@ -127,12 +132,14 @@ impl<'a> Nodes<'a> {
         else {
             return TERMINATOR;
         };
+
         let zeros = leaves.partition_point(|leaf| !bit(leaf.leaf.0, end));
         let middle = range.start.saturating_add(zeros);
         let next = end.saturating_add(1);
         let left = self.above(next, range.start..middle);
         let right = self.above(next, middle..range.end);
         let node = Hasher::hash_internal(&InternalData { left, right });
+
         (depth..end).rev().fold(node, |node, at| {
             let (left, right) = if bit(first, at) {
                 (TERMINATOR, node)

@@ -140,6 +140,7 @@ impl<'a> Page<'a> {
                 )));
             }
         };
+
         if reader.0.is_empty() {
             Ok(page)
         } else {
@@ -162,6 +163,7 @@ pub(super) fn write_leaves<'a>(
         .saturating_mul(40)
         .saturating_add(20);
     let mut page = Vec::with_capacity(values.saturating_add(around));
+
     page.extend(
         if shortcuts.is_empty() {
             LEAVES
@@ -176,6 +178,7 @@ pub(super) fn write_leaves<'a>(
         page.extend((value.len() as u64).to_le_bytes());
         page.extend_from_slice(value);
     }
+
     if !shortcuts.is_empty() {
         page.extend((shortcuts.len() as u64).to_le_bytes());
     }

@@ -122,6 +122,7 @@ impl PagedState<'_> {
                     return Ok((beside, left.to_vec()));
                 }
             };
+
             let mut own = below.as_slice();
             for at in nibble_bits(&id) {
                 count = own
@@ -130,6 +131,7 @@ impl PagedState<'_> {
                 if at >= bits || !goes_on(count) {
                     return Ok((beside, self.with_prefix(towards, at)?));
                 }
+
                 let (zeros, ones) = own.split_at(own.len() / 2);
                 let (next, other) = if bit(towards, at) {
                     (ones, zeros)
@@ -139,6 +141,7 @@ impl PagedState<'_> {
                 beside.push(join(other));
                 own = next;
             }
+
             count = own.first().map_or(0, |below| below.leaves);
             id = id.child(id.half(towards));
         }
@@ -161,6 +164,7 @@ impl PagedState<'_> {
         });
         // Read one extra entry, since the range includes `after` itself.
         let found = self.range(after..=keys::range_of(account).1, most.saturating_add(1))?;
+
         let behind = found
             .into_iter()
             .filter(|(key, _)| *key != after)
@@ -186,6 +190,7 @@ impl PagedState<'_> {
         Ok(all)
     }
 
+    /// Appends the subtree's leaves within `range` to `all`, until `all` has `most` entries.
     fn gather(
         &self,
         (id, leaves): (PageId, u64),

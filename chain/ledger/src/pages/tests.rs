@@ -34,6 +34,7 @@ impl Both {
                 None => self.plain.remove(&key),
             };
         }
+
         let Updated {
             root,
             leaves,
@@ -43,6 +44,7 @@ impl Both {
             (root, leaves),
             (state_root(&self.plain), self.plain.len() as u64)
         );
+
         for (id, page) in pages {
             match page {
                 Some(page) => self.pages.insert(id, page),
@@ -81,6 +83,7 @@ proptest! {
             both.write(&block.iter().map(|(seed, change)| (key(*seed), value(change))).collect());
         }
         both.check((0..900).step_by(41).map(key).chain([[0; 32], [7; 32], [255; 32]]));
+
         // Removing every key leaves no pages.
         let everything: Writes = both.plain.keys().map(|key| (*key, None)).collect();
         both.write(&everything);
@@ -101,6 +104,7 @@ fn a_page_that_shrinks_keeps_what_comes_in_the_same_update() {
         })
         .collect();
     both.write(&keys.iter().map(|key| (*key, Some(vec![1]))).collect());
+
     let mut writes: Writes = keys[..25].iter().map(|key| (*key, None)).collect();
     writes.insert([0xff; 32], Some(vec![2]));
     both.write(&writes);
@@ -119,6 +123,7 @@ fn missing_page_is_an_error() {
         .filter(|id| *id != PageId::ROOT)
         .collect();
     assert!(all.len() > 10);
+
     for id in all {
         let page = both.pages.remove(&id).unwrap();
         let found = |seed| PagedState(&both.pages).get(&key(seed));
@@ -138,6 +143,7 @@ fn many_changes_at_once_lead_to_the_same_root() {
             .map(|n| (key(n), (n % 3 > 0).then(|| vec![2; 9])))
             .collect(),
     );
+
     // So few keys remain that the tree collapses into the root page.
     both.write(&(0..6990).map(|n| (key(n), None)).collect());
     both.check((6980..7000).map(key));
@@ -159,6 +165,7 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
             .chain(ids.iter().map(|id| (keys::account(id), Some(vec![1]))))
             .collect(),
     );
+
     let state = PagedState(&both.pages);
     let mut found = Vec::new();
     let mut after = None;
@@ -168,6 +175,7 @@ fn what_an_account_holds_comes_in_parts_that_miss_nothing() {
         after = Some(last.asset);
         found.extend(part.into_iter().map(|holding| holding.asset.0));
     }
+
     found.sort_unstable();
     assert_eq!(found, Vec::from_iter(0..200));
 }
@@ -180,6 +188,7 @@ fn updated_page_caches_the_same_nodes_as_a_new_one() {
     let mut new = Both::default();
     changed.write(&(0..32).map(|n| (key(n), Some(vec![1]))).collect());
     changed.write(&[(key(3), Some(vec![2])), (key(9), None)].into());
+
     new.write(
         &changed
             .plain
@@ -203,6 +212,7 @@ fn pages_of_an_account_prove_every_holding_exactly_once() {
         };
         both.write(&(0..assets).map(entry).collect());
     }
+
     let state = PagedState(&both.pages);
     let root = state_root(&both.plain);
     for (id, expected) in ids.iter().zip([1, 700, 0]) {
@@ -214,6 +224,7 @@ fn pages_of_an_account_prove_every_holding_exactly_once() {
             assert!(page.holdings.len() <= 50);
             assets.extend(page.holdings.iter().map(|holding| holding.asset.0));
             let Some(next) = page.next else { break };
+
             assert!(
                 proof.verify(&root, id).is_err(),
                 "one page must not pass for the whole account"
@@ -224,6 +235,7 @@ fn pages_of_an_account_prove_every_holding_exactly_once() {
             );
             from = Some(next);
         }
+
         assets.sort_unstable();
         assert_eq!(assets, Vec::from_iter(0..expected));
     }

@@ -33,6 +33,7 @@ fn showing(credential: &Credential, context: &str) -> Showing {
         .enumerate()
         .map(|(at, message)| (at < 2).then_some(message))
         .collect();
+
     Showing {
         binding: [7; 32],
         issuer_key,
@@ -59,6 +60,7 @@ fn a_pseudonym_depends_on_the_holder_and_the_context_only() {
         all.each_ref().map(|one| one.pseudonym == all[0].pseudonym),
         [true, true, false, false]
     );
+
     assert!(
         credential(&alice, "1").is_valid()
             && !Credential {
@@ -67,6 +69,7 @@ fn a_pseudonym_depends_on_the_holder_and_the_context_only() {
             }
             .is_valid()
     );
+
     let issuer = IssuerKey::of_seed(&[1; 32]).unwrap();
     assert!((0..REQUEST_BYTES).all(|length| issuer.sign(&alice.1[..length], b"", &[]).is_err()));
 }
@@ -81,6 +84,7 @@ fn forged_showings_are_rejected() {
             .collect()
     };
     let identity = G1Affine::identity().to_compressed();
+
     let mut proofs = resized(&one.proof);
     for (at, length) in (0..3).map(|n| (n * POINT, POINT)).chain(
         (3 * POINT..one.proof.len())
@@ -91,6 +95,7 @@ fn forged_showings_are_rejected() {
             proofs.push([&one.proof[..at], field, &one.proof[at + length..]].concat());
         }
     }
+
     let pseudonyms = resized(&one.pseudonym)
         .into_iter()
         .chain([other.pseudonym.clone(), identity.into()]);
@@ -107,6 +112,7 @@ fn forged_showings_are_rejected() {
         vec![text("1"), None, text("gold")],
         vec![None; 99],
     ];
+
     let forged = (proofs.into_iter().map(|proof| Showing {
         proof,
         ..one.clone()
@@ -137,6 +143,7 @@ fn forged_showings_are_rejected() {
         header: Vec::new(),
         ..one.clone()
     }]);
+
     assert!(one.is_valid());
     forged.for_each(|forged| assert!(!forged.is_valid(), "{forged:?}"));
     assert!(!starts_with_points(&identity, 1));
@@ -168,6 +175,7 @@ fn the_drafts_vectors_pass() {
         host,
     ]))
     .unwrap();
+
     let package = metadata["packages"]
         .as_array()
         .unwrap()
@@ -176,6 +184,7 @@ fn the_drafts_vectors_pass() {
         .unwrap();
     let directory = std::path::Path::new(package["manifest_path"].as_str().unwrap())
         .with_file_name("fixture_data/fixture_data_nym/bls12-381-sha-256/nymProof");
+
     let mut through_guards = 0;
     for entry in directory.read_dir().unwrap() {
         let vector: Value =
@@ -199,6 +208,7 @@ fn the_drafts_vectors_pass() {
         let committed = revealed("revealedCommittedMessages");
         let count = vector["L"].as_u64().unwrap() as usize;
         let secrets = vector["nym_secrets"].as_array().unwrap().len();
+
         let verified = PoKSignature::<Suite>::from_bytes(&proof)
             .unwrap()
             .proof_verify_with_nym(
@@ -220,6 +230,7 @@ fn the_drafts_vectors_pass() {
             "{}",
             vector["caseName"]
         );
+
         through_guards +=
             usize::from(starts_with_points(&proof, 3) && starts_with_points(&pseudonym, 1));
     }

@@ -35,6 +35,7 @@ impl AnswerHandler<'_> {
             .into_iter()
             .filter(|d| self.batches.has(d))
             .collect();
+
         for digest in wanted {
             self.member.push(Output::SendBatch {
                 to: To::One(self.to),
@@ -72,6 +73,7 @@ impl AnswerHandler<'_> {
             stable,
             executed: self.execution.executed(),
         });
+
         // A restarted replica has lost its peers' archived heights.
         self.answer(self.archive.report(self.member.epoch()));
     }
@@ -84,11 +86,14 @@ impl AnswerHandler<'_> {
         let wanted: BTreeSet<Sequence> = known.chain(logged).collect();
         let wanted = wanted.into_iter().filter(|s| *s <= last).take(MAX_PQC);
         let entries: Vec<PqcEntry> = wanted.filter_map(|sequence| self.entry(sequence)).collect();
+
         if !entries.is_empty() {
             self.answer(Message::Pqc(entries));
         }
     }
 
+    /// Returns the proposal at `sequence` with its commit certificate or, if it is not committed,
+    /// with the primary's prepare vote and this replica's votes.
     fn entry(&self, sequence: Sequence) -> Option<PqcEntry> {
         if let Some(committed) = self.member.durable().committed.get(&sequence) {
             let proposal = committed.proposal.clone();
@@ -100,6 +105,7 @@ impl AnswerHandler<'_> {
                 votes: Vec::new(),
             });
         }
+
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.clone()?;
         let of = |votes: &BTreeMap<Seat, SignedVote>, seat| {
@@ -116,6 +122,7 @@ impl AnswerHandler<'_> {
             &slot.prepares,
             self.member.durable().set.primary(self.member.view()),
         );
+
         Some(PqcEntry {
             proposal,
             committed: None,

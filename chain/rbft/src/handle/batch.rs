@@ -44,8 +44,8 @@ pub(crate) struct BatchHandler<'a> {
 }
 
 impl BatchHandler<'_> {
-    /// Handles a batch received from a peer: has it stored if it is within the sender's quota or a proposal
-    /// needs it.
+    /// Handles a batch received from a peer. Asks the engine to store the batch if it is within the
+    /// sender's quota or a proposal needs it.
     pub(crate) fn take(&mut self, from: PublicKey, digest: Digest, batch: Batch) {
         let account = if from == batch.origin {
             Account::Made(from)
@@ -59,11 +59,13 @@ impl BatchHandler<'_> {
         } else {
             0
         };
+
         match self.batches.offer(digest, account, room) {
             Offered::New => {}
             Offered::Full if self.is_wanted(&digest) => self.batches.lend(digest),
             Offered::Full | Offered::Known => return,
         }
+
         // Reset the fetch fan-out. A lagging replica always lacks some batches, and would otherwise end up
         // fetching each one from every peer that has it.
         if self.is_wanted(&digest) {
@@ -105,13 +107,15 @@ impl BatchHandler<'_> {
             self.member.push(Output::DropBatch(digest));
             return false;
         };
+
         if done && !self.is_listed(&digest) && !self.may_repropose(&digest) {
-            // It counts against no quota, so any number of such batches could pile up until the chain
-            // advances.
+            // An executed batch counts against no quota, so any number of them could pile up until
+            // the chain advances.
             self.batches.remove(&digest);
             self.member.push(Output::DropBatch(digest));
             return false;
         }
+
         if done {
             self.batches
                 .mark_executed(&digest, self.execution.executed());
@@ -122,6 +126,7 @@ impl BatchHandler<'_> {
                 digest,
             });
         }
+
         self.log.on_batch_stored(&digest);
         self.batches.refresh_ready(&digest, self.log);
         self.member.send(To::All, Message::Stored(vec![digest]));
@@ -160,12 +165,14 @@ impl BatchHandler<'_> {
         if !self.timers.forward.is_due(now) {
             return Overdue::Nothing;
         }
+
         let overdue = self.batches.overdue(now, next, MAX_FORWARDED_PER_ROUND);
         if overdue.len() == MAX_FORWARDED_PER_ROUND {
             self.timers
                 .forward
                 .set(now.plus(self.member.config().resend_ms));
         }
+
         let enough = self.member.quorum();
         let active = self.present.is_active();
         let is_blamed = |(digest, passed_over): &(Digest, bool)| {
@@ -174,6 +181,7 @@ impl BatchHandler<'_> {
         let (blamed, forwarded): (Vec<_>, Vec<_>) = overdue.into_iter().partition(is_blamed);
         let forwarded: Vec<Digest> = forwarded.into_iter().map(|(digest, _)| digest).collect();
         forwarded.iter().for_each(|digest| self.forward(*digest));
+
         let outcome = match (blamed.is_empty(), forwarded.is_empty()) {
             (false, _) => Overdue::PassedOver,
             (true, false) => Overdue::Forwarded,
@@ -195,6 +203,7 @@ impl BatchHandler<'_> {
         let set = &self.member.durable().set;
         let lack = set.seats().filter(|seat| !has.contains(seat));
         let keys: Vec<PublicKey> = lack.filter_map(|seat| set.key(seat).copied()).collect();
+
         for key in keys {
             self.member.push(Output::SendBatch {
                 to: To::One(key),
@@ -209,14 +218,17 @@ impl BatchHandler<'_> {
         if !self.timers.fetch.is_due(self.member.now()) {
             return;
         }
+
         let missing = self.missing();
         if missing.is_empty() {
             return self.batches.reset_tries();
         }
+
         self.timers
             .fetch
             .set(self.member.now().plus(self.member.config().resend_ms));
         let (tries, round) = self.batches.next_fetch_round();
+
         // Request all of them, so that an unavailable batch does not delay the others.
         let mut asked: BTreeMap<Option<Seat>, Vec<Digest>> = BTreeMap::new();
         for digest in missing {
@@ -224,6 +236,7 @@ impl BatchHandler<'_> {
             if known.is_empty() {
                 asked.entry(None).or_default().push(digest);
             }
+
             // Ask one peer that reported the batch, and twice as many after each round without a response.
             let count = 1usize
                 .checked_shl(tries)
@@ -235,6 +248,7 @@ impl BatchHandler<'_> {
                 asked.entry(Some(*seat)).or_default().push(digest);
             }
         }
+
         for (seat, digests) in asked {
             let key = seat
                 .and_then(|seat| self.member.durable().set.key(seat))
@@ -260,6 +274,7 @@ impl BatchHandler<'_> {
             .proposals()
             .chain(committed)
             .chain(self.reproposal_candidates());
+
         needed
             .flat_map(|p| &p.batches)
             .filter(|d| !self.batches.knows(d))
@@ -280,6 +295,7 @@ impl BatchHandler<'_> {
                 .min(self.execution.executed())
                 .min(archived)
         };
+
         for digest in self.batches.over(up_to) {
             if early || !(self.is_listed(&digest) || self.may_repropose(&digest)) {
                 self.batches.remove(&digest);

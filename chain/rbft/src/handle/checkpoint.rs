@@ -31,6 +31,7 @@ impl CheckpointHandler<'_> {
         if !self.may_vote || sequence <= self.member.stable() {
             return;
         }
+
         let vote = self
             .member
             .vote(VoteKind::Checkpoint, View(0), sequence, state);
@@ -49,13 +50,14 @@ impl CheckpointHandler<'_> {
         );
     }
 
-    /// Sends the newest own checkpoint vote again, with the present archived height. Casts the vote first if
-    /// the replica was not allowed to vote when it reached the checkpoint. Returns the certificate if this
-    /// vote completes it.
+    /// Resends this replica's newest checkpoint vote, with the current archived height. Casts the
+    /// vote first if the replica was not allowed to vote when it reached the checkpoint. Returns
+    /// the certificate if this vote completes it.
     pub(crate) fn repeat(&mut self) -> Option<Certificate> {
         if !self.may_vote {
             return None;
         }
+
         let newest = self.checkpoints.newest_state();
         if let Some((sequence, state)) =
             newest.filter(|(sequence, _)| *sequence > self.member.stable())
@@ -63,6 +65,7 @@ impl CheckpointHandler<'_> {
             self.vote(sequence, state);
             return self.certificate(sequence);
         }
+
         let epoch = self.member.epoch();
         let stable = self
             .member
@@ -74,6 +77,7 @@ impl CheckpointHandler<'_> {
             self.member.send(To::All, self.archive.report(epoch));
             return None;
         };
+
         let vote = self.member.vote(
             VoteKind::Checkpoint,
             View(0),
@@ -98,14 +102,17 @@ impl CheckpointHandler<'_> {
         if said.epoch < self.member.epoch() {
             return None;
         }
+
         // The signature does not cover `persisted`, so accept it only directly from the voter.
         if self.member.durable().set.key(seat) == Some(from) {
             self.archive
                 .record_height(seat, persisted, &self.member.durable().set);
         }
+
         if said.sequence <= self.member.stable() {
             return None;
         }
+
         let high = (!injected!(self.member, UnboundedLog)).then(|| self.member.high_water_mark());
         let first = self.checkpoints.add(vote, high)?;
         self.member.check_equivocation(first, vote);

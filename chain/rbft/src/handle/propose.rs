@@ -42,6 +42,7 @@ impl ProposeHandler<'_> {
         // Skip sequences that the other replicas finished while this one was recovering.
         self.proposer
             .skip_to(self.executed.max(self.context.floor).next());
+
         // Measure the pipeline by commits, not execution. Otherwise a pause in execution would delay batches,
         // and the backups would blame the primary.
         let done = self.handed_out.max(self.context.floor);
@@ -53,6 +54,7 @@ impl ProposeHandler<'_> {
                 self.announce(proposal, vote);
                 continue;
             }
+
             let Config {
                 max_batches,
                 pipeline,
@@ -61,10 +63,12 @@ impl ProposeHandler<'_> {
             if sequence > done.plus(pipeline) && self.batches.ready() < max_batches {
                 return;
             }
+
             let batches = self.batches.choose(max_batches);
             if batches.is_empty() && !self.wants_empty_block() {
                 return;
             }
+
             let epoch = self.member.epoch();
             let time_ms = self.member.now().0;
             let proposal = Proposal {
@@ -80,6 +84,7 @@ impl ProposeHandler<'_> {
             else {
                 return;
             };
+
             self.proposer.propose(self.member.now());
             self.member.persist(Record::Accepted {
                 proposal: proposal.clone(),
@@ -110,6 +115,7 @@ impl ProposeHandler<'_> {
         if !self.is_due() {
             return;
         }
+
         let open = self
             .log
             .slots()
@@ -139,6 +145,7 @@ impl ProposeHandler<'_> {
         if !self.present.accepts_vote(&vote, self.member) {
             return;
         }
+
         let fresh = !self.log.has_proposal(proposal.sequence);
         // Keep an existing proposal, such as one set by the `NewView`. A different one counts only as a
         // conflicting vote.

@@ -58,6 +58,7 @@ impl RecoveryHandler<'_> {
                 .now()
                 .plus(2 * self.member.config().request_timeout_ms),
         );
+
         let nonce = self.recovery.nonce();
         let own = BTreeMap::from([(self.member.key(), self.member.durable().stable.clone())]);
         self.recovery.turn_to(Step::Locating {
@@ -115,6 +116,7 @@ impl RecoveryHandler<'_> {
         let own = self.member.epoch();
         let quorum = self.member.quorum();
         let unchecked = injected!(self.member, NonceNotChecked);
+
         // A `NewView` carries its own proof, so one response is enough. A replica that missed it would still
         // follow the chain, but could not vote.
         if let (Some(Step::Locating { nonce: asked, .. }), Some(_)) =
@@ -124,6 +126,7 @@ impl RecoveryHandler<'_> {
         {
             return new_view;
         }
+
         let Some(Step::Negotiating {
             nonce: asked,
             answers,
@@ -134,10 +137,12 @@ impl RecoveryHandler<'_> {
         if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
             return None;
         }
+
         answers.insert(from, new_view.filter(|_| epoch == own));
         if answers.len() < quorum {
             return None;
         }
+
         let newest = answers.values().flatten().max_by_key(|n| n.view).cloned();
         self.locate(true);
         newest
@@ -164,10 +169,12 @@ impl RecoveryHandler<'_> {
         if (*asked != nonce && !unchecked) || self.member.durable().set.seat_of(&from).is_none() {
             return Located::Asks;
         }
+
         answers.insert(from, stable);
         if answers.len() < quorum {
             return Located::Asks;
         }
+
         let epoch = self.member.epoch();
         let own = answers.values().flatten().filter(|c| c.vote.epoch == epoch);
         let highest = own.max_by_key(|c| c.vote.sequence).cloned();
@@ -184,6 +191,7 @@ impl RecoveryHandler<'_> {
         let Some(certificate) = self.checkpoints.ahead().filter(|_| may_fetch).cloned() else {
             return;
         };
+
         let sequence = certificate.vote.sequence;
         let under_way = self.recovery.awaits(sequence);
         let of_this = certificate.vote.epoch == self.member.epoch();

@@ -38,6 +38,7 @@ impl ViewHandler<'_> {
         if view <= self.member.view() || !self.may_vote {
             return false;
         }
+
         let epoch = self.member.epoch();
         if injected!(self.member, ViewGoesBack) {
             self.member.remember(&Record::View { epoch, view });
@@ -53,6 +54,7 @@ impl ViewHandler<'_> {
         let Some(seat) = self.member.seat().filter(|_| self.may_vote) else {
             return false;
         };
+
         let epoch = self.member.epoch();
         let view = self.member.view();
         let durable = self.member.durable();
@@ -64,6 +66,7 @@ impl ViewHandler<'_> {
         if injected!(self.member, ForgottenPrepared) {
             prepared.pop();
         }
+
         let stable = durable.stable.clone();
         let mut change = ViewChange {
             epoch,
@@ -74,6 +77,7 @@ impl ViewHandler<'_> {
             signature: [0; 64],
         };
         change.signature = self.member.sign(&change.signing_bytes(self.member.chain()));
+
         self.present.request_view(change.clone());
         self.member.send(To::All, Message::ViewChange(change));
         true
@@ -88,6 +92,7 @@ impl ViewHandler<'_> {
         if !self.fits_the_epoch(&change) {
             return false;
         }
+
         let begun = self.present.is_active() && change.view <= self.member.view();
         if begun || change.view < self.member.view() {
             // The sender missed the `NewView`, so resend it.
@@ -101,6 +106,7 @@ impl ViewHandler<'_> {
             }
             return false;
         }
+
         self.present.start_patience_timer(self.member.now());
         // Return true for a duplicate too: the first copy had no effect if it arrived during recovery.
         if self
@@ -140,6 +146,7 @@ impl ViewHandler<'_> {
         let low = stable.max(base);
         let high = low.plus(self.member.config().window());
         let within = |p: &Prepared| low < p.proposal.sequence && p.proposal.sequence <= high;
+
         let of_this = change
             .stable
             .as_ref()
@@ -168,8 +175,8 @@ impl ViewHandler<'_> {
             .filter(|_| later().count() > self.member.durable().set.faulty())
     }
 
-    /// Decides whether to join a view change that fewer than F + 1 validators have been requesting for a long
-    /// time. Each time it does, the next wait is longer.
+    /// Decides whether to join a view change that fewer than F + 1 validators have been requesting
+    /// for a long time. Each join lengthens the wait before the next.
     pub(crate) fn joins_minority(&mut self) -> bool {
         let config = self.member.config();
         let now = self.member.now();
@@ -189,6 +196,7 @@ impl ViewHandler<'_> {
         let Phase::Changing { deadline } = self.present.phase() else {
             return Counted::Waits;
         };
+
         let view = self.member.view();
         // Count requests for later views too. Their senders have abandoned this view, and without them the
         // timer might never start.
@@ -202,12 +210,14 @@ impl ViewHandler<'_> {
             let timeout = self.present.timeout(self.member.config());
             self.present.must_begin_by(self.member.now().plus(timeout));
         }
+
         if !self.member.is_primary() || !self.may_vote {
             return Counted::Waits;
         }
         let Some(changes) = self.choose_view_changes() else {
             return Counted::Lacks;
         };
+
         let mut new_view = NewView {
             epoch: self.member.epoch(),
             view,
@@ -237,10 +247,12 @@ impl ViewHandler<'_> {
         let stable = |c: &ViewChange| c.stable.as_ref().map(|c| c.vote.sequence);
         // Prefer the latest checkpoints, which leave the fewest proposals to repeat.
         wishes.sort_by_key(|c| (std::cmp::Reverse(stable(c)), c.seat));
+
         while wishes.len() >= quorum {
             let mut chosen: Vec<ViewChange> =
                 wishes.iter().take(quorum).map(|c| (*c).clone()).collect();
             chosen.sort_by_key(|c| c.seat);
+
             let outcome = NewViewPlan::of(self.member.epoch(), self.member.durable().base, &chosen);
             let mut proposals = outcome.proposals.into_values();
             let low = self.member.stable();

@@ -53,11 +53,14 @@ impl VoteRules<'_> {
             .filter(|_| self.context.may_vote && self.context.active)
     }
 
+    /// Returns the proposal at `sequence` and its digest, if this replica can now cast a prepare
+    /// vote for it.
     fn may_prepare(&self, sequence: Sequence) -> Option<(Digest, Proposal)> {
         let seat = self.own_seat()?;
         let VoteContext { floor, high, .. } = self.context;
         let slot = self.log.get(sequence)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
+
         let committed = &self.member.durable().committed;
         let decided = || {
             committed
@@ -70,6 +73,7 @@ impl VoteRules<'_> {
                 .voted_before(sequence)
                 .is_some_and(|(_, vote)| vote.vote.digest != *digest)
         };
+
         let may = !slot.prepares.contains_key(&seat)
             && floor < sequence
             && sequence <= high
@@ -79,6 +83,8 @@ impl VoteRules<'_> {
         may.then(|| (*digest, proposal.clone()))
     }
 
+    /// Returns the proposal with its prepared certificate, if this replica can now cast a commit
+    /// vote.
     fn may_commit(&self, sequence: Sequence) -> Option<Prepared> {
         let seat = self.own_seat()?;
         let slot = self
@@ -86,6 +92,7 @@ impl VoteRules<'_> {
             .get(sequence)
             .filter(|s| !s.prepared && sequence > self.context.floor)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
+
         // Require this replica's own prepare vote, which implies that it has the batches.
         slot.prepares
             .get(&seat)
@@ -97,6 +104,8 @@ impl VoteRules<'_> {
         })
     }
 
+    /// Returns the proposal with its commit certificate, if it has a quorum of commit votes and is
+    /// not yet marked as committed.
     fn may_decide(&self, sequence: Sequence) -> Option<Committed> {
         let slot = self.log.get(sequence).filter(|s| !s.committed)?;
         let (digest, proposal) = slot.proposal.as_ref()?;
@@ -116,6 +125,7 @@ impl VoteRules<'_> {
         if of_it().count() + usize::from(injected!(self.member, DuplicateSigners)) < wanted {
             return None;
         }
+
         let mut votes: Vec<SignedVote> = of_it().copied().collect();
         let vote = votes.first()?.vote;
         if injected!(self.member, DuplicateSigners) && votes.len() + 1 == wanted {
@@ -177,17 +187,20 @@ impl VoteHandler<'_> {
         let Some((digest, proposal)) = self.rules().may_prepare(sequence) else {
             return;
         };
+
         if let Some((_, vote)) = self.member.voted_before(sequence) {
             let vote = *vote;
             self.add(vote);
             return self.member.send(To::All, Message::Prepare(vote));
         }
+
         let Some(vote) = self
             .member
             .vote(VoteKind::Prepare, self.context.view, sequence, digest)
         else {
             return;
         };
+
         if injected!(self.member, VoteBeforePersist) {
             self.member.send(To::All, Message::Prepare(vote));
         }
@@ -201,6 +214,7 @@ impl VoteHandler<'_> {
         let Some(prepared) = self.rules().may_commit(sequence) else {
             return;
         };
+
         let digest = prepared.certificate.vote.digest;
         let Some(vote) = self
             .member
@@ -208,6 +222,7 @@ impl VoteHandler<'_> {
         else {
             return;
         };
+
         self.log.mark_prepared(sequence);
         self.member.persist(Record::Prepared { prepared, vote });
         self.add(vote);
@@ -224,10 +239,12 @@ impl VoteHandler<'_> {
         if !known && (sequence > self.member.high_water_mark() || sequence == Sequence(u64::MAX)) {
             return;
         }
+
         self.log.mark_committed(sequence);
         if known {
             return;
         }
+
         self.batches.committed(&committed.proposal);
         self.member.persist(Record::Committed(committed));
     }
@@ -244,6 +261,7 @@ impl VoteHandler<'_> {
             {
                 return;
             }
+
             let next = next.clone();
             self.execution.hand_out();
             self.member.push(Output::Execute(next));

@@ -24,6 +24,7 @@ impl Rbft {
         // Count the archived height from before the restart, in case all validators restart while the archive
         // is unreachable.
         self.archive_handler().record_own_height();
+
         let now = self.member.now();
         let deadline = now.plus(self.timeout());
         for KnownBatch {
@@ -40,13 +41,16 @@ impl Rbft {
             }
             self.batches.refresh_ready(&digest, &self.log);
         }
+
         // Committed blocks will be executed again, so their batches need no new proposal.
         for block in self.member.durable().committed.values() {
             self.batches.committed(&block.proposal);
         }
+
         self.timers
             .resend
             .set(now.plus(self.member.config().resend_ms));
+
         // Finish an epoch change that a crash interrupted after its last checkpoint was persisted.
         let ended = self
             .member
@@ -57,6 +61,7 @@ impl Rbft {
         if let Some(ended) = ended.filter(|c| self.epoch_end() == Some(c.vote.sequence)) {
             self.begin_epoch(ended);
         }
+
         // Restore the pre-prepares of the current view from its `NewView`.
         if let Some(new_view) = self
             .member
@@ -71,6 +76,7 @@ impl Rbft {
                 &new_view.changes,
             ));
         }
+
         // The engine's state is that of the stable checkpoint, so the blocks above it are executed again.
         self.recovery_handler().negotiate();
     }
@@ -90,16 +96,20 @@ impl Rbft {
                 .values_mut()
                 .for_each(|p| p.time_ms = p.time_ms.saturating_add(new_view.view.0));
         }
+
         self.member.persist(Record::Entered(new_view));
         self.present.begin(self.view());
         self.begin_with(outcome);
         self.batch_handler().give_back();
+
         let deadline = self.member.now().plus(self.timeout());
         self.batches.restart_timeouts(deadline);
         self.timers.progress.set(deadline);
         self.batch_handler().repeat_stored();
     }
 
+    /// Replaces the log with the pre-prepares that a new view starts with, and applies the view's
+    /// checkpoint.
     fn begin_with(&mut self, outcome: NewViewPlan) {
         self.batch_handler().forget_log(Sequence(u64::MAX));
         self.present.begin_at(outcome.from);
@@ -111,9 +121,11 @@ impl Rbft {
             .unwrap_or(outcome.from);
         self.proposer
             .begin_at(last.max(self.execution.executed()).next());
+
         if let Some(stable) = outcome.stable {
             self.certified(stable);
         }
+
         let low = self.stable();
         for (sequence, proposal) in outcome.proposals {
             if sequence > low {
@@ -142,6 +154,7 @@ impl Rbft {
         let Some((base, change)) = self.agenda.take_ending() else {
             return;
         };
+
         let next = Epoch(self.epoch().0 + 1);
         let set = change.set.in_epoch(next);
         let own = |(key, nonce): &(PublicKey, Nonce)| {
@@ -154,6 +167,7 @@ impl Rbft {
             ended: Some(ended),
             rejoins,
         });
+
         self.member.refresh_seat();
         self.present.begin_epoch(base);
         self.log = Log::default();
@@ -168,6 +182,7 @@ impl Rbft {
                 .now()
                 .plus(self.member.config().request_timeout_ms),
         );
+
         self.member.push(Output::Epoch(set));
         self.batch_handler().repeat_stored();
         // The new validator set needs this replica's archived height.

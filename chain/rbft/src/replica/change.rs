@@ -28,6 +28,8 @@ impl Rbft {
         }
     }
 
+    /// Tallies the `ViewChange` messages. The new primary then starts its view, or fetches the
+    /// batches that it lacks.
     pub(super) fn tally_view_changes(&mut self) {
         match self.view_handler().count() {
             Counted::Waits => {}
@@ -46,6 +48,7 @@ impl Rbft {
         if !self.view_handler().take(from, change) {
             return;
         }
+
         if let Some(view) = self.view_handler().to_join() {
             self.change_view(view, ViewCause::Others);
         } else if !self.is_waiting_for_the_archive() && self.view_handler().joins_minority() {
@@ -84,6 +87,7 @@ impl Rbft {
                 self.recovery_handler().update();
             }
         }
+
         self.recovery_handler().fetch();
         // Resume a view change that a restart interrupted.
         if !self.present.is_active() {
@@ -108,6 +112,7 @@ impl Rbft {
             }
             return;
         }
+
         if injected!(self.member, UnauthenticatedPqc) {
             // Injected bug: treats a single commit vote as a certificate.
             if let Some(vote) = votes
@@ -127,6 +132,7 @@ impl Rbft {
             }
             return;
         }
+
         if let Some(vote) = proposed {
             self.propose_handler().take(proposal, vote);
         }

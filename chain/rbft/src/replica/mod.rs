@@ -129,6 +129,7 @@ impl Rbft {
                 done,
             } => self.on_state_synced(certificate, change, &done),
         }
+
         self.make_progress();
         self.member.take_outputs()
     }
@@ -181,12 +182,14 @@ impl Rbft {
         if self.looked_at.replace(context) != Some(context) {
             self.log.touch_all();
         }
+
         let touched = self.log.touched();
         let mut votes = self.vote_handler();
         touched
             .into_iter()
             .for_each(|sequence| votes.advance(sequence));
         votes.execute();
+
         self.propose_handler().propose();
     }
 
@@ -207,6 +210,7 @@ impl Rbft {
             Phase::Changing { deadline } if self.takes_part() => deadline,
             _ => None,
         };
+
         // Batch timeouts are suspended while the chain waits for the archive, since the primary is not at
         // fault.
         let overdue = || {
@@ -219,6 +223,7 @@ impl Rbft {
         } else {
             overdue()
         };
+
         let timers = [
             self.timers.resend.at(),
             self.timers.progress.at(),
@@ -245,6 +250,7 @@ impl Rbft {
         } else {
             self.agenda.wake_at()
         };
+
         let at = wanted?.max(self.proposer.idle_until(member.config()));
         (proposes && at > member.now() && self.proposer.has_all_executed(executed)).then_some(at)
     }
@@ -394,6 +400,7 @@ impl Rbft {
             .plus(self.member.config().archive_bound);
         // `u64::MAX` has no successor, so a primary that proposed up to it would loop forever.
         let last = Sequence(u64::MAX - 1);
+
         let enforced = !injected!(self.member, WindowNotEnforced);
         if enforced {
             window.min(end).min(archive).min(last)

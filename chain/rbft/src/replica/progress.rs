@@ -18,6 +18,7 @@ impl Rbft {
         if sequence != self.execution.executed().next() {
             return;
         }
+
         self.execution.reach(sequence);
         self.timers.look.set(
             self.member
@@ -28,6 +29,7 @@ impl Rbft {
         self.present.on_progress();
         self.recovery.on_progress();
         self.recovery.on_reached(sequence);
+
         self.end_epoch_for(change);
         if self.member.config().is_boundary(sequence) || self.checkpoints.is_requested(sequence) {
             self.agenda.reach_checkpoint(sequence);
@@ -50,6 +52,7 @@ impl Rbft {
         if sequence <= self.execution.executed() || certificate.vote.epoch != self.epoch() {
             return self.recovery.on_reached(sequence);
         }
+
         self.execution.reach(sequence);
         self.proposer.skip_to(sequence.next());
         self.checkpoints.put_state(sequence, digest);
@@ -57,9 +60,11 @@ impl Rbft {
             .for_each(|batch| self.batches.mark_executed(batch, sequence));
         self.end_epoch_for(change);
         self.recovery.on_reached(sequence);
+
         self.make_stable(certificate);
         self.stabilize_reached_checkpoint();
         self.timers.progress.stop();
+
         // The other replicas have advanced during the transfer.
         self.recovery_handler().fetch();
         self.sync_if_beyond_window();
@@ -90,6 +95,7 @@ impl Rbft {
         if sequence <= self.execution.executed() {
             return self.make_stable(certificate);
         }
+
         self.checkpoints.certified_ahead(certificate);
         self.timers.progress.set_by(
             self.member
@@ -120,12 +126,15 @@ impl Rbft {
         }
     }
 
+    /// Makes a certified checkpoint stable, prunes the log and batches, and starts the next epoch
+    /// if this one ends here. Reports divergence instead if the local state digest differs.
     fn make_stable(&mut self, certificate: Certificate) {
         let sequence = certificate.vote.sequence;
         let theirs = certificate.vote.digest;
         if sequence <= self.stable() {
             return;
         }
+
         match self.checkpoints.state_at(sequence) {
             Some(ours) if ours != theirs => {
                 if self.checkpoints.diverge() {
@@ -141,11 +150,13 @@ impl Rbft {
             // The block has no checkpoint, so no correct replica signed this.
             None => return,
         }
+
         self.member.persist(Record::Stable(certificate.clone()));
         self.batches.prune_late(sequence);
         self.batch_handler().forget_log(sequence);
         self.checkpoints.forget(sequence);
         self.batch_handler().forget();
+
         if self.epoch_end() == Some(sequence) {
             self.begin_epoch(certificate);
         }

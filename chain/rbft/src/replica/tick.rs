@@ -17,6 +17,7 @@ impl Rbft {
         {
             self.change_view(self.view().next(), ViewCause::Late);
         }
+
         if !self.is_waiting_for_the_archive() {
             match self.batch_handler().forward_overdue(next) {
                 // Check whether this replica is lagging. Otherwise it would blame the primary and start a
@@ -32,9 +33,11 @@ impl Rbft {
                 _ => {}
             }
         }
+
         if self.timers.progress.is_due(now) {
             self.stalled();
         }
+
         if self.timers.resend.is_due(now) {
             self.timers
                 .resend
@@ -55,6 +58,7 @@ impl Rbft {
         self.timers
             .progress
             .set(self.member.now().plus(self.timeout()));
+
         if self.checkpoints.ahead().is_some() {
             return self.recovery_handler().update();
         }
@@ -62,6 +66,7 @@ impl Rbft {
         if self.execution.is_busy() {
             return;
         }
+
         let open = self
             .log
             .slots()
@@ -70,10 +75,12 @@ impl Rbft {
         if !due || self.is_waiting_for_the_archive() {
             return self.timers.progress.stop();
         }
+
         // The gap may exist only on this replica, so ask the peers first.
         if !open && self.has_gap() && self.recovery.look() && self.recovery.step().is_none() {
             return self.recovery_handler().locate(false);
         }
+
         if self.present.is_active() {
             self.suspect_primary(ViewCause::Standstill);
         }
@@ -103,27 +110,32 @@ impl Rbft {
         if !self.present.is_active() {
             self.request_view();
         }
+
         // Ask even during a state transfer: the peers may have moved to a later checkpoint and pruned the
         // requested state.
         if self.timers.look.is_due(now) && !self.recovery.is_asking() {
             self.recovery_handler().locate(false);
         }
+
         self.batch_handler().fetch();
         let open = self.log.slots().any(|s| !s.committed) || self.has_gap();
         if open || self.checkpoints.ahead().is_some() {
             self.recovery_handler().fetch();
         }
+
         let due = open || self.needs_block() || self.checkpoints.ahead().is_some();
         if due {
             self.timers.progress.start(now.plus(self.timeout()));
         }
         self.propose_handler().repeat();
+
         let at_its_beginning =
             self.execution.executed() == self.member.durable().base && self.epoch().0 > 0;
         let untold = !self.checkpoints.is_empty();
         if untold || self.is_waiting_for_the_archive() || at_its_beginning {
             self.repeat_checkpoint();
         }
+
         if let Some(nonce) = self.member.durable().amnesia
             && self.timers.rejoin.is_due(now)
         {
