@@ -28,12 +28,15 @@ pub fn start() -> (Running, String) {
         ])
         .stdout(Stdio::piped());
     let mut anvil = Running(anvil.spawn().expect("`make sdk-tools` installs anvil"));
+
     let mut lines = BufReader::new(anvil.0.stdout.take().unwrap())
         .lines()
         .map_while(Result::ok);
     let url = lines
         .find_map(|line| Some(format!("http://{}", line.strip_prefix("Listening on ")?)))
         .unwrap();
+
+    // Keep draining stdout, so that anvil never blocks on a full pipe.
     std::thread::spawn(|| lines.count());
     (anvil, url)
 }

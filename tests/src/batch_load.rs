@@ -29,6 +29,7 @@ impl BatchLoad {
     pub fn start(cluster: &Cluster, bucket: &str, round: u64) -> Self {
         let runtime = Runtime::new().unwrap();
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
+
         let file = |n| {
             (
                 bucket.parse().unwrap(),
@@ -38,6 +39,7 @@ impl BatchLoad {
         };
         let files: Vec<(BucketName, ObjectName, _)> =
             (round * FILES..(round + 1) * FILES).map(file).collect();
+
         let client = runtime.block_on(Client::connect(&config)).unwrap();
         let paced =
             stream::iter((0..).zip(files.clone())).then(async |(n, (bucket, name, content))| {
@@ -58,6 +60,7 @@ impl BatchLoad {
                 .map(|put| put.map(drop).map_err(|e| e.code()))
                 .collect(),
         );
+
         Self {
             runtime,
             config,
@@ -72,6 +75,7 @@ impl BatchLoad {
         self.runtime.block_on(async {
             let results = self.results.await.unwrap();
             let client = Client::connect(&self.config).await.unwrap();
+
             let sources = self
                 .files
                 .iter()
@@ -83,6 +87,7 @@ impl BatchLoad {
                     Err(ErrorCode::PreconditionFailed),
                     "{name} was committed twice"
                 );
+
                 let mut found = Vec::new();
                 match downloads.next().await.unwrap() {
                     Err(error) if error.code() == ErrorCode::NotFound && result.is_err() => {
@@ -92,6 +97,7 @@ impl BatchLoad {
                 };
                 assert!(found == *content, "{name} has other bytes");
             }
+
             results.iter().flatten().count() as u64
         })
     }

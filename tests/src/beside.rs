@@ -23,14 +23,17 @@ impl Beside {
         ["rpc", "ops"]
             .iter()
             .for_each(|section| drop(raw.remove(*section)));
+
         // Use the same address family as the other validators.
         let listen: std::net::SocketAddr = raw["listen"].as_str().unwrap().parse().unwrap();
         raw.insert(
             "listen".into(),
             std::net::SocketAddr::new(listen.ip(), 0).to_string().into(),
         );
+
         change(&mut raw);
         std::fs::write(config, raw.to_string()).unwrap();
+
         assert!(
             wmall(&[
                 "validator",
@@ -72,6 +75,7 @@ impl Beside {
     fn spawn(command: &mut Command, config: &Path) -> Self {
         let log = config.with_extension("log");
         let out = std::fs::File::create(&log).unwrap();
+
         command.stdin(Stdio::null());
         let child = command
             .stdout(out.try_clone().unwrap())

@@ -13,6 +13,7 @@ pub struct Bridge {
     machines: usize,
 }
 
+/// Runs a command line, split at whitespace. The error includes the command's stderr.
 pub(crate) fn run(command: &str) -> Result<(), String> {
     let mut words = command.split_whitespace();
     let output = Command::new(words.next().unwrap_or_default())
@@ -20,6 +21,7 @@ pub(crate) fn run(command: &str) -> Result<(), String> {
         .stdin(Stdio::null())
         .output()
         .map_err(|e| format!("{command}: {e}"))?;
+
     match output.status.success() {
         true => Ok(()),
         false => Err(format!(
@@ -40,6 +42,7 @@ impl Bridge {
             id: std::process::id(),
             machines,
         };
+
         let bridge = this.name();
         // Fix the MAC address, which a bridge would otherwise change as ports are added and removed.
         must(&format!(
@@ -47,6 +50,7 @@ impl Bridge {
         ));
         this.add_addresses("ip", &bridge, 1);
         must(&format!("ip link set {bridge} up"));
+
         for machine in 1..=machines {
             let space = this.space(machine);
             let cable = this.cable(machine);
@@ -59,6 +63,7 @@ impl Bridge {
             must(&format!("ip -n {space} link set lo up"));
             this.renumber(machine, 10 + machine);
         }
+
         this
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub struct Browser {
     host: String,
     cookies: String,
-    /// The media type that it requests.
+    /// The media type to send in the `Accept` header.
     pub accept: &'static str,
 }
 
@@ -24,22 +24,26 @@ impl Browser {
         }
     }
 
-    /// Signs in with the response that `sign` gives to the challenge, and checks that another visitor cannot use it.
+    /// Signs in with the response that `sign` gives to the challenge, and checks that another
+    /// visitor cannot use that response.
     pub fn signed_in(devnet: &Path, sign: impl FnOnce(&str) -> String) -> Self {
         let mut this = Self::new(devnet);
         let (head, page) = this.request("GET /login", "");
         this.keep_cookies(&head);
+
         let page: Value = serde_json::from_slice(&page).unwrap();
         let form = format!(
             "response={}",
             sign(page["challenge"].as_str().unwrap()).trim()
         );
+
         assert!(
             Self::new(devnet)
                 .request("POST /login", &form)
                 .0
                 .contains(" 403 ")
         );
+
         this.keep_cookies(&this.request("POST /login", &form).0);
         this
     }
@@ -51,6 +55,7 @@ impl Browser {
             cookies,
             accept,
         } = self;
+
         let mut stream = std::net::TcpStream::connect(host).unwrap();
         let headers = format!(
             "Host: {host}\r\nCookie: {cookies}\r\nAccept: {accept}\r\nContent-Length: {}",
@@ -59,6 +64,7 @@ impl Browser {
         stream
             .write_all(format!("{line} HTTP/1.0\r\n{headers}\r\n\r\n{form}").as_bytes())
             .unwrap();
+
         let mut response = Vec::new();
         stream.read_to_end(&mut response).unwrap();
         let body = response.split_off(

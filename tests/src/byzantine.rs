@@ -15,6 +15,7 @@ impl ByzantineNode {
         let mut command = crate::faulty_node::command(&cluster.node_config(name), lies);
         command.stdout(Stdio::null()).stderr(Stdio::null());
         let byzantine = Self(command.spawn().unwrap());
+
         cluster.wait_status("the liar is up", Duration::from_secs(120), |s| {
             let it = status::node(s, name);
             it["state"] == "up" && it["silent_ms"].as_u64().is_some_and(|ms| ms < 2000)

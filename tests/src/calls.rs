@@ -61,6 +61,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
     };
     let address = "127.0.0.1:1".parse().unwrap();
     let zone = "z".parse().unwrap();
+
     let metadata = [
         MetadataRequest::Raft(RaftCall {
             from: 9,
@@ -165,6 +166,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
             linearizable: false,
         },
     ];
+
     let put = PutRequest {
         upload: UploadId::new(now_ms, [3; 10]),
         pool,
@@ -184,6 +186,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         offset: 0,
         length: 1,
     };
+
     let data = [
         DataRequest::Challenge(Challenge {
             disk,
@@ -218,8 +221,10 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         DataRequest::ClaimPiece(put),
         DataRequest::ReadLeaf(read),
     ];
+
     let mut all = Vec::from(metadata.map(Request::from));
     all.extend(data.map(Request::from));
+
     let level_7 = [
         MetadataRequest::Network,
         MetadataRequest::Probe(vec![]),
@@ -232,6 +237,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::ReportTraffic(Default::default()),
     ];
     all.extend(level_7.map(Request::from));
+
     let kinds: Vec<CallKind> = all.iter().map(Request::kind).collect();
     assert_eq!(kinds, CallKind::EVERY, "one of each");
     all
@@ -266,6 +272,7 @@ pub fn an_answer_of_each() -> Vec<Response> {
         release: release(),
         facts: ProcessFacts::default(),
     };
+
     vec![
         Response::Raft(RaftAnswer {
             incarnation,

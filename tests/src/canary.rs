@@ -10,12 +10,14 @@ pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
     let reports = cluster.folder().join("reports");
     let _ = std::fs::remove_dir_all(&reports);
     std::fs::create_dir(&reports).unwrap();
+
     cluster.run(&[
         "meta",
         "snapshot",
         "save",
         reports.join("backup").to_str().unwrap(),
     ]);
+
     let status = crate::wmall(&[
         "-o",
         "json",
@@ -30,6 +32,7 @@ pub fn files_with(cluster: &Cluster, pattern: &str) -> Vec<String> {
             std::fs::write(reports.join(node["name"].as_str().unwrap()), metrics).unwrap();
         }
     }
+
     let mut grep = Command::new("grep");
     grep.current_dir(cluster.folder())
         .env("LC_ALL", "C")

@@ -41,6 +41,7 @@ impl<'a> ChainUsers<'a> {
             .enable_all()
             .build()
             .unwrap();
+
         Self {
             cluster,
             client: ChainClient::new(&config, LIMIT).unwrap(),
@@ -55,6 +56,7 @@ impl<'a> ChainUsers<'a> {
         let unsigned = Unsigned::new(&self.client.genesis().id(), key.account(), 0, until, body());
         self.cluster
             .observe(|observer| observer.watch_transaction(unsigned.id().into()));
+
         let bytes = Bytes(encode(&key.sign(unsigned)));
         self.runtime.block_on(async {
             self.client

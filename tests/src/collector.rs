@@ -37,6 +37,7 @@ impl Collector {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let spans = Arc::new(Mutex::new(Vec::new()));
+
         let kept = spans.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming() {
@@ -46,6 +47,7 @@ impl Collector {
                 std::thread::spawn(move || while answer(&stream, &kept).is_some() {});
             }
         });
+
         Self { address, spans }
     }
 
@@ -76,11 +78,13 @@ fn answer(mut stream: &TcpStream, kept: &Mutex<Vec<Span>>) -> Option<()> {
             break;
         }
     }
+
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
     kept.lock()
         .unwrap()
         .extend(read(&serde_json::from_slice(&body).unwrap()));
+
     stream
         .write_all(
             b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}",
@@ -93,12 +97,14 @@ fn read(body: &Value) -> Vec<Span> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
     // OTLP encodes 64-bit integers as JSON strings.
     let number = |value: &Value| text(value).parse::<u64>().unwrap_or_default();
+
     let mut all = Vec::new();
     for resource in each(body, "resourceSpans") {
         let attributes = each(&resource["resource"], "attributes");
         let attribute = |key: &str| {
             text(&attributes.iter().find(|a| a["key"] == key).unwrap()["value"]["stringValue"])
         };
+
         for span in each(&resource, "scopeSpans")
             .iter()
             .flat_map(|scope| each(scope, "spans"))
@@ -121,5 +127,6 @@ fn read(body: &Value) -> Vec<Span> {
             });
         }
     }
+
     all
 }

@@ -13,8 +13,8 @@ const NAMES: u64 = 12;
 /// Number of concurrent commands.
 const PARALLEL: u64 = 6;
 
-/// The values that an object may have: a content seed, or `None` if absent. Several after an interrupted
-/// command.
+/// The values that an object may have: a content seed, or `None` if absent. There are several after
+/// an interrupted command.
 type Possible = Vec<Option<u64>>;
 
 /// A small seeded generator, so that runs are reproducible apart from process timing.
@@ -42,6 +42,7 @@ pub struct Tally {
 }
 
 enum Deed {
+    /// A put, with the seed of its content.
     Put(u64),
     Remove,
     /// A get, with the path of its output file.
@@ -71,6 +72,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
     let cluster = Cluster::up_with(&options);
     cluster.run(&["bucket", "create", "b", "--undelete", "1s"]);
     cluster.run(&["bucket", "create", "small"]);
+
     let mut world: BTreeMap<u64, Possible> = (0..NAMES).map(|n| (n, vec![None])).collect();
     let mut rng = Rng(seed);
     let mut tally = Tally::default();
@@ -81,10 +83,12 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
             .iter()
             .any(|node| has_compacted(&cluster, node))
     };
+
     for round in (0..3 * rounds).take_while(|round| *round < rounds || !is_compacted()) {
         let running = start_some(&cluster, &mut rng, round, &world);
         let batches = BatchLoad::start(&cluster, "small", round);
         std::thread::sleep(Duration::from_millis(rng.roll(900)));
+
         cluster
             .nodes()
             .iter()
@@ -93,6 +97,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
             .nodes()
             .iter()
             .for_each(|node| cluster.devnet("start", node, &[]));
+
         // Some commands retry across the restart and succeed, which counts like any other success.
         for Running { name, deed, child } in running {
             let output = child.wait_with_output().unwrap();
@@ -102,6 +107,7 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
                 _ => note(possible, &deed, &output, &mut tally),
             }
         }
+
         cluster.wait_status("all nodes up", Duration::from_secs(60), |s| {
             s["nodes"]
                 .as_array()
@@ -114,10 +120,12 @@ pub fn run(rounds: u64, seed: u64) -> Tally {
             *possible = vec![observe(&cluster, *name, possible)];
         }
     }
+
     check_the_end(&cluster, &world);
     tally
 }
 
+/// Starts `PARALLEL` random puts, gets and removals.
 fn start_some(
     cluster: &Cluster,
     rng: &mut Rng,
@@ -136,6 +144,7 @@ fn start_some(
             2 if there => Deed::Get(cluster.path(&format!("got-{round}-{i}"))),
             _ => Deed::Put(round * 100 + i),
         };
+
         let child = match &deed {
             Deed::Put(seed) => {
                 let file = cluster.write(&format!("in-{i}"), &content(*seed));
@@ -154,6 +163,7 @@ fn start_some(
         };
         running.push(Running { name, deed, child });
     }
+
     running
 }
 
@@ -164,6 +174,7 @@ fn note(possible: &mut Possible, deed: &Deed, output: &Output, tally: &mut Tally
         Deed::Remove => None,
         Deed::Get(_) => return,
     };
+
     if output.status.success() {
         tally.acknowledged += 1;
         *possible = vec![after];
@@ -184,6 +195,7 @@ fn check_get(output: &Output, out: &str, possible: &Possible) {
         "shutting_down",
         "not_leader",
     ];
+
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
@@ -194,6 +206,7 @@ fn check_get(output: &Output, out: &str, possible: &Possible) {
         );
         return;
     }
+
     let found = std::fs::read(out).unwrap();
     assert!(
         possible
@@ -218,6 +231,7 @@ fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
         "-O",
         &out,
     ]);
+
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(stderr.contains("error[not_found]"), "b/{name}: {stderr}");
@@ -227,6 +241,7 @@ fn observe(cluster: &Cluster, name: u64, possible: &Possible) -> Option<u64> {
         );
         return None;
     }
+
     let found = std::fs::read(&out).unwrap();
     let is = |seed: &&Option<u64>| seed.is_some_and(|s| content(s) == found);
     *possible
@@ -250,6 +265,7 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
                 && chunks > 0
         },
     );
+
     // Pieces of interrupted uploads are deleted once the upload fence passes them. The data nodes then match
     // the metadata exactly, in piece count and in bytes.
     cluster.wait_status(
@@ -268,6 +284,7 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
             sum("pieces") == pieces && Some(sum("used_bytes")) == s["redundant_bytes"].as_u64()
         },
     );
+
     assert!(
         cluster
             .nodes()
@@ -275,6 +292,7 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
             .any(|node| has_compacted(cluster, node)),
         "nothing was compacted"
     );
+
     let there: Vec<u64> = world
         .iter()
         .filter(|(_, p)| p[0].is_some())
@@ -287,6 +305,7 @@ fn check_the_end(cluster: &Cluster, world: &BTreeMap<u64, Possible>) {
     for name in there {
         cluster.run(&["verify", &format!("b/{name}"), "--deep"]);
     }
+
     let snapshot = cluster.path("end.snap");
     let audit = cluster.json(&["meta", "snapshot", "save", &snapshot]);
     assert_eq!(
@@ -306,6 +325,7 @@ fn has_compacted(cluster: &Cluster, node: &str) -> bool {
     let Ok(entries) = std::fs::read_dir(folder) else {
         return false;
     };
+
     let number = |entry: std::io::Result<std::fs::DirEntry>| {
         entry
             .ok()?
@@ -316,6 +336,8 @@ fn has_compacted(cluster: &Cluster, node: &str) -> bool {
             .ok()
     };
     let numbers: std::collections::BTreeSet<u64> = entries.filter_map(number).collect();
+
+    // Segments are numbered from 0, so a gap means that a segment was removed.
     numbers
         .last()
         .is_some_and(|last| *last + 1 > numbers.len() as u64)

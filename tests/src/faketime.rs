@@ -25,6 +25,7 @@ pub fn is_there() -> bool {
         there || !rustix::process::geteuid().is_root(),
         "no libfaketime; `make test-tools` installs it"
     );
+
     crate::skip::unless(
         there,
         "wrong clocks need libfaketime; on Debian: apt-get install faketime",
@@ -36,6 +37,7 @@ fn command(args: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command.args(args).stdin(Stdio::null());
     command.env("LD_PRELOAD", library().expect("libfaketime"));
+
     // Fake only the wall clock, not timers or file timestamps.
     command
         .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
@@ -95,6 +97,7 @@ impl<'a> Clocks<'a> {
             .env("FAKETIME_TIMESTAMP_FILE", self.file(node))
             .output()
             .unwrap();
+
         assert!(
             output.status.success(),
             "{node}: {}",

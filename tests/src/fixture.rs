@@ -50,6 +50,7 @@ pub fn unpack(release: &str, into: &Path) {
         .into_iter()
         .find(is_archive)
         .unwrap();
+
     assert!(
         Command::new("tar")
             .arg("-C")
@@ -86,6 +87,7 @@ fn reissue(root: &Path) {
     let cluster = Identity::load(&root.join("net/identities/admin"))
         .unwrap()
         .cluster();
+
     let authority = root.join("net/ca");
     for key in files_below(&authority)
         .iter()
@@ -94,6 +96,7 @@ fn reissue(root: &Path) {
         fs::remove_file(key).unwrap();
     }
     let issuer = create_authority(&authority, cluster).unwrap();
+
     for certificate in files_below(root)
         .iter()
         .filter(|path| path.ends_with("cert.pem"))
@@ -101,6 +104,7 @@ fn reissue(root: &Path) {
         let directory = certificate.parent().unwrap();
         let old = Identity::load(directory).unwrap();
         old.check_key().unwrap();
+
         issuer
             .issue(
                 directory,
@@ -129,12 +133,14 @@ impl Restored {
     pub fn start(release: &str) -> Self {
         let _ports = File::open(release_file(release)).unwrap();
         _ports.lock().unwrap();
+
         let cluster = Cluster {
             dir: tempfile::tempdir().unwrap(),
             observer: Default::default(),
         };
         unpack(release, cluster.dir.path());
         reissue(cluster.dir.path());
+
         cluster
             .nodes()
             .iter()

@@ -34,14 +34,18 @@ impl Flood {
     pub fn start(udp: Vec<SocketAddr>, tcp: Vec<SocketAddr>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let sent = Arc::new(AtomicU64::new(0));
+
         let flag = stop.clone();
         let ports = udp.clone();
         let handshakes = std::thread::spawn(move || shake_hands(&ports, &flag));
+
         let flag = stop.clone();
         let count = sent.clone();
         let datagrams = std::thread::spawn(move || send_datagrams(&udp, &flag, &count));
+
         let flag = stop.clone();
         let connections = std::thread::spawn(move || hold_connections(&tcp, &flag));
+
         Self {
             stop,
             sent,
@@ -68,6 +72,7 @@ fn send_datagrams(ports: &[SocketAddr], stop: &AtomicBool, sent: &AtomicU64) {
     let sockets: Vec<UdpSocket> = (0..16)
         .filter_map(|_| UdpSocket::bind((ports[0].ip(), 0)).ok())
         .collect();
+
     let mut n = 0u64;
     while !stop.load(Ordering::Relaxed) {
         for _ in 0..BURST {
@@ -123,17 +128,20 @@ fn shake_hands(ports: &[SocketAddr], stop: &AtomicBool) {
     else {
         return;
     };
+
     let identity = folder.path().join("identity");
     let issued = issuer.issue(&identity, Role::Admin, &name, Duration::from_secs(3600));
     let (Ok(()), Ok(identity)) = (issued, Identity::load(&identity)) else {
         return;
     };
+
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
     else {
         return;
     };
+
     runtime.block_on(async {
         let mut n = 0;
         while !stop.load(Ordering::Relaxed) {
@@ -162,6 +170,7 @@ fn hold_connections(ports: &[SocketAddr], stop: &AtomicBool) {
         let Some(to) = ports.get(n as usize % ports.len().max(1)) else {
             return;
         };
+
         if let Ok(mut stream) = TcpStream::connect_timeout(to, Duration::from_millis(200)) {
             let _ = stream.set_write_timeout(Some(Duration::from_millis(50)));
             // Send a partial request, random bytes, or nothing.
@@ -172,6 +181,7 @@ fn hold_connections(ports: &[SocketAddr], stop: &AtomicBool) {
             };
             held.push(stream);
         }
+
         if held.len() > HELD {
             held.remove(0);
         }

@@ -65,12 +65,16 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
     let known = |o: &&Operation| !(o.ask == Ask::Get && o.answer == Answer::Unknown);
     let mut all: Vec<Operation> = operations.iter().filter(known).copied().collect();
     all.sort_by_key(|o| o.from);
+
+    // Depth-first search. Each entry is a bit set of the operations ordered so far, and the
+    // register's value after them.
     let mut seen = HashSet::new();
     let done = vec![0u64; all.len().div_ceil(64)];
     let mut stack = vec![(done, None)];
     while let Some((done, state)) = stack.pop() {
         let open = |i: &usize| done[i / 64] >> (i % 64) & 1 == 0;
         let unanswered = |i: &usize| all[*i].answer == Answer::Unknown;
+
         // The next operation must have begun before the earliest remaining one ended.
         let Some(limit) = (0..all.len())
             .filter(open)
@@ -80,6 +84,7 @@ pub fn is_linearizable(operations: &[Operation]) -> bool {
         else {
             return true;
         };
+
         for i in (0..all.len())
             .filter(open)
             .take_while(|&i| all[i].from <= limit)
@@ -114,7 +119,9 @@ mod tests {
     fn what_a_register_does_is_linearizable_and_what_it_does_not_is_not() {
         use Answer::{Done, Refused, Unknown, Value};
         use Ask::{Get, Put, PutIfAbsent, PutIfMatch, Remove};
+
         let put = op(Put(1), Done, 0, 10);
+
         // A read concurrent with a write may see either value; a later read must see the write.
         assert!(is_linearizable(&[
             put,
@@ -130,6 +137,7 @@ mod tests {
             !is_linearizable(&[put, op(Get, Value(None), 11, 12)]),
             "a stale read"
         );
+
         // Two conditional creates cannot both succeed.
         let absent = |v, from| op(PutIfAbsent(v), Done, from, from + 10);
         assert!(!is_linearizable(&[absent(1, 0), absent(2, 5)]));
@@ -137,9 +145,11 @@ mod tests {
             absent(1, 0),
             op(PutIfAbsent(2), Refused, 5, 9)
         ]));
+
         // A lost update.
         let swap = |new, from| op(PutIfMatch(1, new), Done, from, from + 10);
         assert!(!is_linearizable(&[put, swap(2, 20), swap(3, 25)]));
+
         // An unacknowledged write may appear late or never, but cannot appear and then disappear.
         let lost = op(Put(2), Unknown, 12, 13);
         let read = |v, from| op(Get, Value(Some(v)), from, from + 1);
@@ -152,6 +162,7 @@ mod tests {
             read(2, 90),
             read(1, 95)
         ]));
+
         // An acknowledged removal is permanent, and a second removal finds nothing.
         assert!(!is_linearizable(&[
             put,
@@ -186,7 +197,9 @@ mod tests {
             state = next;
             operations.push(op(ask, answer, (i * 10).saturating_sub(25), i * 10 + 5));
         }
+
         assert!(is_linearizable(&operations));
+
         operations[301].answer = Answer::Value(Some(5));
         assert!(!is_linearizable(&operations));
     }

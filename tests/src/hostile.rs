@@ -88,6 +88,7 @@ impl Hostile {
                 });
             }
         }
+
         endpoints.extend(dialling.join_all().await.into_iter().flatten());
         let left = endpoints.len();
         (Held::of(endpoints), left)
@@ -108,6 +109,7 @@ impl Hostile {
                 held._connections.push(Box::new((send, receive)));
             }
         }
+
         held._endpoints.push(endpoint);
         held
     }
@@ -149,6 +151,7 @@ impl Hostile {
             let Some(node) = topology.node_of(row.slots[0]) else {
                 continue;
             };
+
             let target = Target::data(&node.name, &node.address);
             let put = request(PutRequest {
                 upload: UploadId::new(wmall_runtime::clock::now_ms(), [3; 10]),
@@ -161,10 +164,12 @@ impl Hostile {
                 ack: Ack::All,
                 shard: None,
             });
+
             if let Ok(call) = endpoint.open(&target, &put.into(), PATIENCE).await {
                 held._connections.push(Box::new(call));
             }
         }
+
         held
     }
 
@@ -217,6 +222,7 @@ impl Hostile {
                     .is_ok()
             });
         }
+
         calls.join_all().await.into_iter().filter(|ok| *ok).count()
     }
 
@@ -228,6 +234,7 @@ impl Hostile {
             let target = targets[n % targets.len()].clone();
             let answered = held.answered.clone();
             let asked = request.clone();
+
             held._tasks.spawn(async move {
                 loop {
                     let answer = endpoint.call(&target, &asked, PATIENCE).await;
@@ -240,6 +247,7 @@ impl Hostile {
                 }
             });
         }
+
         held
     }
 }

@@ -21,11 +21,13 @@ pub fn http_ask(
     use std::io::{Read, Write};
     let mut stream = std::net::TcpStream::connect(address)?;
     stream.set_read_timeout(Some(limit))?;
+
     // HTTP/1.0 avoids chunked encoding.
     write!(
         stream,
         "GET {path} HTTP/1.0\r\nHost: {address}\r\n{lines}\r\n"
     )?;
+
     let mut text = String::new();
     stream.read_to_string(&mut text)?;
     Ok(text)

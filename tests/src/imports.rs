@@ -13,15 +13,17 @@ pub type Graph = BTreeMap<String, BTreeSet<String>>;
 /// The paths that a module refers to, each with whether it is a re-export.
 type Named = Vec<(bool, Vec<String>)>;
 
-/// Returns the import graph of the crate whose sources are in `folder`.
+/// Returns the import graph of the crate whose sources are in `dir`.
 pub fn graph(folder: &Path) -> Graph {
     let mut sources = BTreeMap::new();
     read(folder, &mut Vec::new(), &mut sources);
     let modules: BTreeSet<String> = sources.keys().cloned().collect();
+
     let named: BTreeMap<String, Named> = sources
         .iter()
         .map(|(module, text)| (module.clone(), named(module, text, &modules)))
         .collect();
+
     let passed: BTreeMap<(String, String), Vec<String>> = named
         .iter()
         .flat_map(|(module, paths)| {
@@ -31,6 +33,7 @@ pub fn graph(folder: &Path) -> Graph {
             })
         })
         .collect();
+
     let imports = |(module, paths): (&String, &Named)| {
         let to = paths.iter().filter_map(|(on, path)| {
             let to = home(path, &modules, &passed)?;
@@ -89,6 +92,7 @@ fn spread(tree: &str) -> Vec<String> {
                 .to_string(),
         ];
     };
+
     let inside = inside.trim_end().strip_suffix('}').unwrap_or(inside);
     let mut depth = 0;
     let mut start = 0;
@@ -129,6 +133,7 @@ fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
             rest += statement;
             continue;
         };
+
         let on = statement[..at]
             .rsplit('\n')
             .next()
@@ -143,6 +148,7 @@ fn named(module: &str, text: &str, modules: &BTreeSet<String>) -> Named {
                 .filter_map(|p| Some((on, absolute(module, &p, modules)?))),
         );
     }
+
     let word = |c: char| !(c.is_alphanumeric() || c == '_' || c == ':');
     let inline = rest
         .split(word)
@@ -163,6 +169,7 @@ fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<
         .map(str::trim)
         .filter(|p| !p.is_empty())
         .peekable();
+
     match *parts.peek()? {
         "crate" => {
             at.clear();
@@ -184,6 +191,7 @@ fn absolute(module: &str, path: &str, modules: &BTreeSet<String>) -> Option<Vec<
             modules.get(&inside)?;
         }
     }
+
     Some(at.into_iter().chain(parts.map(String::from)).collect())
 }
 
@@ -225,8 +233,10 @@ pub fn circles(graph: &Graph) -> Vec<BTreeSet<String>> {
         }
         seen
     };
+
     let reaches: BTreeMap<&String, BTreeSet<String>> =
         graph.keys().map(|m| (m, reached(m))).collect();
+
     let group = |module: &String| -> BTreeSet<String> {
         let own = &reaches[module];
         own.iter()
@@ -248,6 +258,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let write =
             |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
+
         write("lib.rs", "mod a;\nmod b;\nmod c;\npub use b::B;\n");
         write(
             "a.rs",
@@ -256,6 +267,7 @@ mod tests {
         write("b.rs", "use std::fmt;\npub struct B;\n");
         write("c.rs", "pub struct C;\n");
         assert_eq!(circles(&graph(folder.path())), []);
+
         write("b.rs", "pub struct B(Option<super::a::A>);\n");
         let expected = BTreeSet::from(["a".to_string(), "b".to_string()]);
         assert_eq!(circles(&graph(folder.path())), [expected]);

@@ -101,6 +101,7 @@ impl Failed {
             !output.status.success(),
             "wmall {args:?} succeeded: {stdout}"
         );
+
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         Self {
             exit: output.status.code().unwrap_or(-1),
@@ -150,6 +151,7 @@ impl Cluster {
             .iter()
             .for_each(|scope| create.extend(["--scope", scope]));
         let token = self.run(&create);
+
         let dir = self.path(name);
         let joined = wmall(&[
             "user",
@@ -164,6 +166,7 @@ impl Cluster {
             "{}",
             String::from_utf8_lossy(&joined.stderr)
         );
+
         format!("{dir}/client.toml")
     }
 
@@ -185,6 +188,7 @@ impl Cluster {
             .iter()
             .position(|o| *o == "--data")
             .and_then(|at| options[at + 1].parse::<u32>().ok());
+
         let mut options = options.to_vec();
         if !options.contains(&"--scheme") && data.unwrap_or(5) >= 3 {
             options.extend(["--scheme", "3x"]);
@@ -192,6 +196,7 @@ impl Cluster {
         if !options.contains(&"--pgs") {
             options.extend(["--pgs", "64"]);
         }
+
         Self::up_exactly(environment, &options)
     }
 
@@ -206,6 +211,7 @@ impl Cluster {
             dir: tempfile::tempdir().unwrap(),
             observer: Default::default(),
         };
+
         let mut command = Command::new(program);
         command
             .args(["devnet", "up", "--detach", "--dir", &cluster.net()])
@@ -218,6 +224,7 @@ impl Cluster {
             "{}",
             String::from_utf8_lossy(&output.stderr)
         );
+
         cluster.link_party_keys();
         cluster
     }
@@ -333,6 +340,7 @@ impl Cluster {
             .iter()
             .map(|arg| format!("'{arg}'"))
             .collect();
+
         let mut command = Command::new("script");
         let size = "stty rows 50 cols 160";
         command.args([
@@ -344,11 +352,13 @@ impl Cluster {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
+
         let mut child = command.spawn().expect("script, of the package bsdutils");
         let mut stdin = child.stdin.take().unwrap();
         std::io::Write::write_all(&mut stdin, format!("{answer}\n").as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
         drop(stdin);
+
         (
             output.status.code().unwrap_or(-1),
             String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -390,6 +400,7 @@ impl Cluster {
         static GETS: AtomicU64 = AtomicU64::new(0);
         let out = self.path(&format!("out-{}", GETS.fetch_add(1, Ordering::Relaxed)));
         self.run(&["get", source, "-O", &out]);
+
         assert!(
             std::fs::read(&out).unwrap() == expected,
             "{source} came back changed"
@@ -402,6 +413,7 @@ impl Cluster {
         let before = self.standing();
         let failed = self.fails(args);
         failed.expect(exit, code);
+
         assert_eq!(
             self.standing(),
             before,
@@ -421,11 +433,13 @@ impl Cluster {
                 .map(|item| fields(item, told))
                 .collect::<Value>()
         };
+
         let status = self.json(&["status"]);
         let nodes = status["nodes"].as_array().unwrap().iter();
         let disks =
             nodes.map(|n| each(&n["disks"], &["name", "weight", "draining", "quarantined"]));
         let layout = self.json(&["layout", "show"]);
+
         vec![
             each(&status["nodes"], &["name", "maintenance_until_ms"]),
             disks.collect(),
@@ -457,13 +471,15 @@ impl Cluster {
         }
     }
 
-    /// Calls `change` with the observer of the cluster's chain, which starts if it is not running.
+    /// Calls `change` with the observer of the cluster's chain. Starts the observer if it is not
+    /// running.
     pub fn observe(&self, change: impl FnOnce(&Observer)) {
         let mut observer = self.observer.lock().unwrap();
         change(observer.get_or_insert_with(|| Observer::start(Path::new(&self.config()))));
     }
 
-    /// Ends the observer with its last checks, and returns the number of responses that it has verified.
+    /// Stops the observer, runs its final checks and asserts that it found no violation. Returns
+    /// the number of responses that it verified.
     pub fn finish_observing(&self) -> usize {
         let observer = self.observer.lock().unwrap().take();
         let findings = observer.map(Observer::finish).unwrap_or_default();
@@ -501,6 +517,7 @@ impl Cluster {
         let path = self.node_config(node);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         change(&mut config);
+
         self.devnet("stop", node, &[]);
         std::fs::write(&path, config.to_string()).unwrap();
         self.devnet("start", node, &[]);
@@ -523,6 +540,7 @@ impl Cluster {
         disk.insert("max_bytes".into(), max_bytes.to_string().into());
         disk.insert("weight".into(), 100.into());
         config["disks"].as_array_mut().unwrap().push(disk.into());
+
         self.devnet("stop", node, &[]);
         std::fs::write(&path, config.to_string()).unwrap();
         let made = wmall(&["--config", &path.display().to_string(), "data-node", "init"]);
@@ -531,6 +549,7 @@ impl Cluster {
             "{}",
             String::from_utf8_lossy(&made.stderr)
         );
+
         self.devnet("start", node, &[]);
         self.wait_status("the new disk is there", Duration::from_secs(30), |s| {
             let nodes = s["nodes"].as_array().unwrap();
@@ -589,6 +608,7 @@ impl Cluster {
         };
         let before = disk(&self.json(&["status"]));
         assert!(!before.is_null(), "the status names the lives of disks");
+
         self.devnet("kill", node, &[]);
         self.devnet("start", node, &["--wipe"]);
         self.wait_status("the wiped disk is known", Duration::from_secs(30), |s| {
@@ -635,6 +655,7 @@ impl Cluster {
             answer = self.json_any(args);
             !answer.is_null() && condition(&answer)
         });
+
         assert!(
             holds,
             "not within {limit:?}: {what}; the last answer: {answer}"
@@ -649,6 +670,7 @@ impl Cluster {
             .flatten();
         let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
         paths.sort();
+
         let mut text = String::new();
         for path in paths {
             let log = std::fs::read_to_string(&path).unwrap_or_default();
@@ -673,6 +695,7 @@ impl Drop for Cluster {
             // Print the logs now, because the directory is about to be deleted.
             eprintln!("{}", self.logs());
         }
+
         let output = wmall(&["devnet", "down", "--dir", &net]);
         if !output.status.success() && !std::thread::panicking() {
             panic!(
@@ -680,14 +703,16 @@ impl Drop for Cluster {
                 String::from_utf8_lossy(&output.stderr)
             );
         }
+
         if let Some(violation) = violation {
             std::panic::resume_unwind(violation);
         }
     }
 }
 
-/// Restores the metadata node with configuration `config` from a snapshot. The first node generates the new
-/// incarnation; pass it as `life` for the others. Returns the incarnation if other nodes need it.
+/// Restores the metadata node with configuration `config` from a snapshot. The first node generates
+/// the new incarnation; pass it as `incarnation` for the others. Returns the incarnation if other
+/// nodes need it.
 pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Option<String> {
     let mut args = vec!["--config", config, "meta", "snapshot", "restore", snapshot];
     args.extend(life.iter().flat_map(|life| ["--life", life]));
@@ -697,6 +722,7 @@ pub fn restore_member(config: &str, snapshot: &str, life: Option<&str>) -> Optio
         "{}",
         String::from_utf8_lossy(&restored.stderr)
     );
+
     let told = String::from_utf8_lossy(&restored.stdout).into_owned();
     told.lines()
         .find_map(|line| line.split_once("--life "))

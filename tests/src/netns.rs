@@ -48,11 +48,13 @@ impl Namespaces {
             nodes: Vec::new(),
             last_id: MEMBERS as u64,
         };
+
         cluster.make_nodes();
         for i in 0..cluster.nodes.len() {
             let name = cluster.nodes[i].0.clone();
             cluster.start(&name);
         }
+
         wait_until(
             "every data node is heard of",
             Duration::from_secs(60),
@@ -63,6 +65,7 @@ impl Namespaces {
                 })
             },
         );
+
         cluster.command(&["pool", "create", "3x", "--scheme", "3x"]);
         cluster
     }
@@ -86,6 +89,7 @@ impl Namespaces {
             ]);
             self.nodes.push((format!("data-{i}"), None));
         }
+
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         let made = wmall(&args);
         assert!(
@@ -93,6 +97,7 @@ impl Namespaces {
             "{}",
             String::from_utf8_lossy(&made.stderr)
         );
+
         for (name, _) in &self.nodes {
             let made = wmall(&["--config", &self.config_of(name), role_of(name), "init"]);
             assert!(
@@ -169,6 +174,7 @@ impl Namespaces {
             .append(true)
             .open(self.log(name))
             .unwrap();
+
         let mut command = match member(name) {
             Some(i) => self.bridge.command(i, binary()),
             None => Command::new(binary()),
@@ -177,6 +183,7 @@ impl Namespaces {
             .args(["--config", &config, role_of(name), "run"])
             .stdin(Stdio::null());
         command.stdout(log.try_clone().unwrap()).stderr(log);
+
         let child = command.spawn().unwrap();
         self.nodes.iter_mut().find(|(n, _)| n == name).unwrap().1 = Some(child);
     }
@@ -222,13 +229,16 @@ impl Namespaces {
         let own = members.find(|m| m["name"].as_str() == Some(name)).unwrap();
         let old = own["id"].as_integer().unwrap();
         let address = own["address"].as_str().unwrap().to_string();
+
         self.last_id += 1;
         let id = self.last_id.to_string();
         own.insert("id".into(), (self.last_id as i64).into());
         config.insert("join".into(), true.into());
+
         // Wait for an election, in case this node was the leader.
         self.leader();
         self.command(&["meta", "member", "rm", &old.to_string()]);
+
         std::fs::remove_dir_all(std::path::Path::new(&path).with_file_name("data")).unwrap();
         std::fs::write(&path, config.to_string()).unwrap();
         let made = wmall(&["--config", &path, role_of(name), "init"]);
@@ -237,6 +247,7 @@ impl Namespaces {
             "{}",
             String::from_utf8_lossy(&made.stderr)
         );
+
         self.start(name);
         self.command(&[
             "meta",

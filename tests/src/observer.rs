@@ -22,7 +22,7 @@ const CALL_LIMIT: Duration = Duration::from_secs(3);
 /// How long a transaction may stay pending at the end, while a quorum runs.
 const PENDING_LIMIT: Duration = Duration::from_secs(90);
 
-/// The commands that the last release runs, and the error codes with which they may say that there is no answer.
+/// The read-only commands that are run with the last release's binary.
 const READ_COMMANDS: [&str; 5] = [
     "chain seats",
     "chain block",
@@ -30,6 +30,7 @@ const READ_COMMANDS: [&str; 5] = [
     "member ls",
     "reserve show",
 ];
+/// The error codes with which those commands may fail without a violation.
 const UNAVAILABLE: [&str; 6] = [
     "unreachable",
     "unavailable",
@@ -52,7 +53,7 @@ pub struct Observer {
     thread: JoinHandle<Findings>,
 }
 
-/// What an observer has seen.
+/// An observer's state and results.
 #[derive(Default)]
 pub struct Findings {
     config: PathBuf,
@@ -105,7 +106,7 @@ impl Observer {
         self.requests.send(Request::Node(address)).unwrap();
     }
 
-    /// Requires that no node calls this transaction pending for ever.
+    /// Requires that no node reports this transaction as pending forever.
     pub fn watch_transaction(&self, id: Hex) {
         self.requests.send(Request::Transaction(id)).unwrap();
     }
@@ -225,7 +226,8 @@ impl Findings {
         }
     }
 
-    /// Waits until no node calls a watched transaction pending. Without a quorum, that is the right answer.
+    /// Waits until no node reports a watched transaction as pending. Returns early without a
+    /// quorum, because the transaction then stays pending.
     async fn await_pending(&mut self) {
         let deadline = Instant::now() + PENDING_LIMIT;
         while !self.transactions.is_empty() {

@@ -7,7 +7,7 @@ use wmall_chain_api::KeyFile;
 use crate::Cluster;
 
 impl Cluster {
-    /// Lets tests name the devnet's keys as on a plain devnet.
+    /// Links each party's key into `accounts/`, where tests find the keys of a plain devnet.
     pub(crate) fn link_party_keys(&self) {
         for party in self
             .folder()
@@ -30,6 +30,7 @@ impl Cluster {
     /// Returns the configuration of the party whose `--key` is among `args`, or else the operator's.
     pub fn signer_config(&self, args: &[&str]) -> String {
         static ADDING: Mutex<()> = Mutex::new(());
+
         let parties = self.folder().join("parties");
         let file = args
             .iter()
@@ -41,6 +42,7 @@ impl Cluster {
         else {
             return self.config();
         };
+
         let name = format!("{:.24}", key.account().address());
         let config = parties.join(&name).join("client.toml");
         let _turn = ADDING.lock().unwrap();
@@ -65,6 +67,7 @@ impl Cluster {
                 .concat(),
             );
         }
+
         config.display().to_string()
     }
 }

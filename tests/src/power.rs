@@ -42,8 +42,8 @@ impl LoopDisk {
         Self::make(mib, None, "extent")
     }
 
-    /// Creates a thin-provisioned file system of `mib` MiB, backed by only `really` MiB. Writeback beyond
-    /// that fails.
+    /// Creates a thin-provisioned file system of `mib` MiB, backed by only `backing_mib` MiB.
+    /// Writeback beyond that fails.
     pub fn on_thin_ice(mib: u64, really: u64) -> Self {
         Self::make(mib, Some(really), "extent")
     }
@@ -61,6 +61,7 @@ impl LoopDisk {
         for part in ["below", "mnt"] {
             std::fs::create_dir(disk.folder.path().join(part)).unwrap();
         }
+
         if let Some(really) = really {
             let size = format!("size={really}m");
             run(
@@ -68,6 +69,7 @@ impl LoopDisk {
                 &["-t", "tmpfs", "-o", &size, "tmpfs", &disk.below()],
             );
         }
+
         File::create(disk.image())
             .unwrap()
             .set_len(mib << 20)
@@ -84,6 +86,7 @@ impl LoopDisk {
                 &disk.image(),
             ],
         );
+
         disk.mount();
         disk
     }
@@ -167,6 +170,7 @@ impl Drop for LoopDisk {
 fn go_down(path: &Path) {
     const OPCODE: rustix::ioctl::Opcode = rustix::ioctl::opcode::read::<u32>(b'X', 125);
     const NO_LOG_FLUSH: u32 = 2;
+
     let file = File::open(path).unwrap();
     // SAFETY: the kernel reads the `u32` that the setter points to, and writes nothing.
     let down = unsafe {

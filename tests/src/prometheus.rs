@@ -38,6 +38,7 @@ impl Prometheus {
     pub fn run(cluster: &Cluster) -> Self {
         let folder = cluster.folder().join("scraped");
         std::fs::create_dir(&folder).unwrap();
+
         let text = std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
         let at_once = text
             .lines()
@@ -47,6 +48,7 @@ impl Prometheus {
             at_once.collect::<Vec<_>>().join("\n"),
         )
         .unwrap();
+
         let targets: Vec<String> = cluster
             .nodes()
             .iter()
@@ -62,6 +64,7 @@ impl Prometheus {
         );
         let path = folder.join("prometheus.yml");
         std::fs::write(&path, config).unwrap();
+
         let address = wmall_runtime::ports::free().unwrap().to_string();
         let process = Command::new("prometheus")
             .arg(format!("--config.file={}", path.display()))
@@ -73,6 +76,7 @@ impl Prometheus {
             .stderr(Stdio::null())
             .spawn()
             .expect("no prometheus; `make test-tools` installs it");
+
         let manager = Command::new("prometheus-alertmanager")
             .arg(format!(
                 "--config.file={}",
@@ -87,6 +91,7 @@ impl Prometheus {
             .stderr(Stdio::null())
             .spawn()
             .expect("no prometheus-alertmanager; `make test-tools` installs it");
+
         let prometheus = Self {
             processes: [process, manager],
             address,
@@ -124,6 +129,7 @@ impl Prometheus {
             .collect();
         let now = wmall_runtime::clock::now_ms() as f64 / 1e3;
         let range = format!("start={}&end={now}&step=1", now - seconds as f64);
+
         let found = self.get(&format!("/api/v1/query_range?query={encoded}&{range}"));
         found["result"]
             .as_array()
@@ -152,7 +158,8 @@ impl Prometheus {
         names_of(alerts.as_array().into_iter().flatten())
     }
 
-    /// Waits until Alertmanager would send the alert `name` or, if `is_told` is false, no longer would.
+    /// Waits until Alertmanager would send the alert `name` or, if `is_notified` is false, no
+    /// longer would.
     pub fn wait_told(&self, name: &str, is_told: bool) {
         wait_until(&format!("{name} is told: {is_told}"), LONG, || {
             self.told().contains(name) == is_told

@@ -27,8 +27,10 @@ impl Reader {
             address: address.into(),
             cookie: String::new(),
         };
+
         let (status, answer) = stranger.get(&format!("/{path}"));
         assert_eq!(status, 303, "{answer}");
+
         let cookie = answer
             .lines()
             .find_map(|line| line.strip_prefix("set-cookie: "))
@@ -37,6 +39,7 @@ impl Reader {
             cookie.contains("HttpOnly") && cookie.contains("SameSite=Lax"),
             "{cookie}"
         );
+
         let cookie = cookie.split(';').next().unwrap().to_string();
         Self { cookie, ..stranger }
     }

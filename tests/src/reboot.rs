@@ -16,6 +16,7 @@ pub fn mark_rebooted(directory: &Path) -> usize {
             .unwrap();
         return 1;
     }
+
     let entries = directory
         .read_dir()
         .unwrap()

@@ -52,8 +52,10 @@ impl Reply {
     pub fn read(mut stream: &TcpStream) -> Self {
         let mut bytes = Vec::new();
         let ended = stream.read_to_end(&mut bytes);
+
         let at = bytes.windows(4).position(|four| four == b"\r\n\r\n");
         let body = bytes.split_off(at.unwrap_or_else(|| panic!("no response: {ended:?}")) + 4);
+
         let head = String::from_utf8_lossy(&bytes);
         let headers = head.lines().filter_map(|line| line.split_once(": "));
         let headers = headers
@@ -142,6 +144,7 @@ impl S3 {
             ("host", self.address.clone()),
             ("content-length", length.to_string()),
         ]);
+
         let now = time::OffsetDateTime::now_utc();
         let date = format!(
             "{}T{:02}{:02}{:02}Z",
@@ -157,6 +160,7 @@ impl S3 {
                 ("x-amz-content-sha256", "UNSIGNED-PAYLOAD".into()),
             ]);
         }
+
         all.extend(
             headers
                 .iter()
@@ -167,6 +171,7 @@ impl S3 {
                 .as_ref()
                 .map(|key| ("authorization", self.sign(key, request, &all))),
         );
+
         let lines: String = all
             .iter()
             .map(|(name, value)| format!("{name}: {value}\r\n"))
@@ -196,6 +201,7 @@ impl S3 {
             .iter()
             .map(|(name, value)| format!("{name}={value}"))
             .collect();
+
         let lines: String = headers
             .iter()
             .map(|(name, value)| format!("{name}:{value}\n"))
@@ -210,18 +216,21 @@ impl S3 {
             &headers["x-amz-content-sha256"],
         ]
         .join("\n");
+
         let date = &headers["x-amz-date"];
         let scope = format!("{}/{}/s3/aws4_request", &date[..8], self.region);
         let message = format!(
             "AWS4-HMAC-SHA256\n{date}\n{scope}\n{}",
             sha256(canonical.as_bytes())
         );
+
         let mut key = format!("AWS4{secret}").into_bytes();
         for part in scope.split('/').chain([message.as_str()]) {
             key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes())
                 .as_ref()
                 .to_vec();
         }
+
         format!(
             "AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={}",
             to_hex(&key)

@@ -15,7 +15,8 @@ static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
 });
 static COMPILED: Mutex<BTreeMap<&str, (Schemas, SchemaIndex)>> = Mutex::new(BTreeMap::new());
 
-/// Compiles one command's schema with the definitions that it uses. The whole document would take seconds in each test.
+/// Compiles one command's schema with the definitions that it uses. Compiling the whole document
+/// would take seconds in each test.
 fn compile(command: &str) -> (Schemas, SchemaIndex) {
     let schema = &DOCUMENT["properties"][command];
     let mut used = Map::new();
@@ -33,6 +34,7 @@ fn compile(command: &str) -> (Schemas, SchemaIndex) {
         pending.extend(value.as_array().into_iter().flatten());
         pending.extend(value.as_object().into_iter().flat_map(Map::values));
     }
+
     let mut compiler = Compiler::new();
     let mut schemas = Schemas::new();
     let document = json!({ "$schema": DOCUMENT["$schema"], "allOf": [schema], "$defs": used });
@@ -50,6 +52,7 @@ pub fn check(args: &[&str], answer: &Value) {
         .filter(is_in)
         .max_by_key(|command| command.split(' ').count());
     let command = longest.unwrap_or_else(|| panic!("docs/schemas.json says nothing of {line}"));
+
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
     let (schemas, index) = compiled.entry(command).or_insert_with(|| compile(command));
     if let Err(error) = schemas.validate(answer, *index) {

@@ -38,6 +38,7 @@ impl Piece {
             .write(true)
             .open(&self.file)
             .unwrap();
+
         let middle = self.at as u64 + self.length / 2;
         let mut byte = [0];
         file.read_exact_at(&mut byte, middle).unwrap();
@@ -54,6 +55,7 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
         .filter(|path| path.extension().is_some_and(|e| e == "seg"))
         .collect();
     files.sort();
+
     let mut pieces: BTreeMap<Key, ((u64, u64), Piece)> = BTreeMap::new();
     let mut ended: BTreeMap<Key, (u64, u64)> = BTreeMap::new();
     for file in files {
@@ -70,10 +72,12 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
                 };
                 continue;
             };
+
             let body = at + RECORD_HEADER + meta + 4;
             if body + payload > content.len() {
                 break;
             }
+
             let fields = &content[at + RECORD_HEADER..at + RECORD_HEADER + meta];
             let key = || {
                 (
@@ -100,9 +104,11 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
                 }
                 _ => {}
             }
+
             at = (body + payload + 4).next_multiple_of(8);
         }
     }
+
     let ends = |key: &Key| ended.get(key).copied().unwrap_or_default();
     let held = pieces
         .into_iter()

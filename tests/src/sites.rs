@@ -44,6 +44,7 @@ impl Sites {
             directory: tempfile::tempdir().unwrap(),
             processes: Mutex::default(),
         };
+
         let nodes = [1, 2, 3].map(|n| {
             format!(
                 "--metadata metadata-{n}={0}:7400 --data data-{n}={0}:7500@city-{n}",
@@ -54,6 +55,7 @@ impl Sites {
             OFFICE,
             &format!("cluster init --dir net --disk-bytes 4G {}", nodes.join(" ")),
         );
+
         in_parallel(&[1, 2, 3], |site| {
             for role in ["metadata", "data"] {
                 this.run(
@@ -62,6 +64,7 @@ impl Sites {
                 );
             }
         });
+
         for site in 1..=3 {
             let config = format!("net/nodes/metadata-{site}/metadata-node.toml");
             this.append(
@@ -71,6 +74,7 @@ impl Sites {
             this.start(&format!("metadata-{site}"));
             this.start(&format!("data-{site}"));
         }
+
         wait_until("a pool is created", LIMIT, || {
             this.attempt(1, "pool create 3x --scheme 3x --pgs 32")
                 .status
@@ -153,6 +157,7 @@ impl Sites {
             .unwrap();
         let mut command = self.command(arguments);
         command.stdout(log.try_clone().unwrap()).stderr(log);
+
         let child = at(site, || command.spawn()).unwrap();
         self.processes.lock().unwrap().insert(node.into(), child);
     }
@@ -208,6 +213,7 @@ impl Sites {
             &init,
         );
         self.start(&format!("gateway-{site}"));
+
         self.run(site, "user set app files:write");
         let key = self.json(site, "key create --user app");
         at(site, || {
@@ -215,6 +221,7 @@ impl Sites {
                 http_get("127.0.0.1:9000", "/").is_ok()
             })
         });
+
         let key = ["id", "secret"].map(|field| key[field].as_str().unwrap().to_string());
         S3 {
             address: "127.0.0.1:9000".into(),
@@ -230,6 +237,7 @@ impl Sites {
             site,
             "bucket lifecycle set mailbox messages --prefix messages/ --older-than 90d --expire",
         );
+
         self.join(
             site,
             "--role client --name explorer --scope mailbox:write",
@@ -240,6 +248,7 @@ impl Sites {
             "explorer/client.toml",
             &of_operator[of_operator.find("\n[chain]").unwrap()..],
         );
+
         let run = "--config explorer/client.toml explorer run --mailbox-bucket mailbox --listen 127.0.0.1:7800";
         self.spawn("explorer", site, run);
         at(site, || {
@@ -261,10 +270,12 @@ impl Sites {
     fn init_validator(&self, site: usize) {
         let home = format!("net/nodes/validator-{site}");
         fs::create_dir(self.path(&home)).unwrap();
+
         let tls = rcgen::generate_simple_self_signed([ip(site)]).unwrap();
         self.append("validators.pem", &tls.cert.pem());
         self.append(&format!("{home}/rpc.pem"), &tls.cert.pem());
         self.append(&format!("{home}/rpc.key"), &tls.signing_key.serialize_pem());
+
         let config = format!(
             "name = 'validator-{site}'\nlisten = '0.0.0.0:7600'\ngenesis = '../../../genesis'\n\
              archive = 'store/client.toml'\nfollowers.allow = []\nrpc.listen = '0.0.0.0:8600'\n\
@@ -282,11 +293,13 @@ impl Sites {
         self.append("token", &self.run(OFFICE, "chain token tokens shop"));
         let payer = self.json(OFFICE, "chain key new payer.key");
         self.run(OFFICE, "chain key new payee.key");
+
         let council = wmall_chain_api::Hex(self.key("payer").public());
         self.run(
             OFFICE,
             &format!("chain genesis new --dir genesis --archive --council {council}"),
         );
+
         let asset = format!(
             "assets = [{{ name = 'points', decimals = 2, issuer = {0}, balances = [{{ account = {0}, units = 1000000 }}] }}]",
             payer["account"]
@@ -299,6 +312,7 @@ impl Sites {
                 .replace("assets = []", &asset),
         )
         .unwrap();
+
         for site in SITES {
             self.init_validator(site);
             let key = format!("net/nodes/validator-{site}/validator.key");
@@ -310,6 +324,7 @@ impl Sites {
                 ),
             );
         }
+
         let id = wmall_chain_api::GenesisFiles::new(&self.path("genesis"))
             .load()
             .unwrap()
@@ -317,6 +332,7 @@ impl Sites {
         let bucket = wmall_archive::long_bucket(&id).unwrap();
         self.run(1, &format!("bucket create {bucket} --retain forever"));
         self.run(1, &format!("bucket create {bucket}-short"));
+
         in_parallel(&SITES, |site| {
             let token = format!(
                 "--role validator --name validator-{site} --scope {bucket}:write --scope {bucket}-short:write"
@@ -328,12 +344,14 @@ impl Sites {
             );
             self.start(&format!("validator-{site}"));
         });
+
         let validators = SITES.map(|site| format!("{}:8600", ip(site)));
         let access = "access = { authorities = '../validators.pem', token = '../token' }";
         self.append(
             "net/client.toml",
             &format!("\n[chain]\ngenesis = '../genesis'\nvalidators = {validators:?}\n{access}\n"),
         );
+
         self.wait_validators("all validators vote", |status| {
             status["connected"] == 4 && status["state"] == "active"
         });
@@ -379,6 +397,7 @@ impl Drop for Sites {
         ) {
             let _ = child.kill();
             let _ = child.wait();
+
             if std::thread::panicking() {
                 let log = fs::read_to_string(self.path(&format!("{node}.log"))).unwrap_or_default();
                 let lines = Vec::from_iter(log.lines());

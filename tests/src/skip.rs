@@ -16,7 +16,8 @@ pub fn unless(can_run: bool, reason: &str) -> bool {
     can_run
 }
 
-/// Returns the variable that names a test's real data, or reports the test as skipped.
+/// Returns the path of a test's real data from an environment variable, or reports the test as
+/// skipped.
 pub fn real_data(variable: &str) -> Option<String> {
     let path = std::env::var(variable).unwrap_or_default();
     unless(

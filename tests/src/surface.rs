@@ -34,6 +34,7 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
     }) {
         return;
     }
+
     let mut own = Lines::new();
     let mut subcommands = Vec::new();
     for line in help.lines().skip_while(|line| !line.starts_with("Usage:")) {
@@ -62,6 +63,7 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
                 .map(|(name, _)| format!("${name}")),
         );
     }
+
     lines.extend(own.difference(global).map(|flag| format!("{name} {flag}")));
     for subcommand in subcommands {
         add_command(
@@ -88,11 +90,13 @@ fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lin
             lines,
         );
     }
+
     let list = |key: &str| schema[key].as_array().into_iter().flatten();
     ["anyOf", "oneOf", "allOf"]
         .into_iter()
         .flat_map(list)
         .for_each(|case| add_schema(document, case, path, within, lines));
+
     let types = list("type")
         .chain([&schema["type"]])
         .filter_map(Value::as_str);
@@ -106,6 +110,7 @@ fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lin
             .chain(schema.get("const"))
             .map(|value| format!("{path} = {value}")),
     );
+
     for (field, schema) in schema["properties"].as_object().into_iter().flatten() {
         add_schema(document, schema, &format!("{path}.{field}"), within, lines);
     }
@@ -125,12 +130,14 @@ fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
     else {
         return;
     };
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
     let chain = ChainClient::new(&config, Duration::from_secs(60)).unwrap();
     let document = runtime.block_on(async { chain.any().await.unwrap().discover().await.unwrap() });
+
     for method in document["methods"].as_array().unwrap() {
         let name = format!("rpc {}", method["name"].as_str().unwrap());
         for (position, parameter) in method["params"].as_array().unwrap().iter().enumerate() {
@@ -152,6 +159,7 @@ fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
 pub fn surface(cluster: &Cluster) -> Lines {
     let mut lines = Lines::new();
     add_command(&[], &Lines::new(), &mut lines);
+
     let document: Value =
         stdout(&["schemas"]).map_or(Value::Null, |text| serde_json::from_str(&text).unwrap());
     for (command, schema) in document["properties"].as_object().into_iter().flatten() {
@@ -163,13 +171,16 @@ pub fn surface(cluster: &Cluster) -> Lines {
             &mut lines,
         );
     }
+
     add_rpc(cluster, &mut lines);
+
     for node in cluster.nodes() {
         let metrics = http_get(&cluster.ops(&node), "/metrics").unwrap();
         let types = metrics
             .lines()
             .filter_map(|line| line.strip_prefix("# TYPE wmall_"));
         lines.extend(types.map(|metric| format!("metric wmall_{metric}")));
+
         let config = cluster.node_config(&node).display().to_string();
         let shown = stdout(&["--config", &config, "config", "show"]).unwrap_or_default();
         let keys = shown
@@ -178,5 +189,6 @@ pub fn surface(cluster: &Cluster) -> Lines {
             .filter_map(|line| line.split_whitespace().next());
         lines.extend(keys.map(|key| format!("setting {} {key}", crate::role_of(&node))));
     }
+
     lines
 }

@@ -14,13 +14,13 @@ use crate::bridge::{must, run};
 
 /// The numbers of the sites.
 pub const SITES: [usize; 4] = [1, 2, 3, 4];
-/// A site's line queues packets for this long, and drops the rest.
+/// A site's link queues packets for this long, and drops the rest.
 const QUEUE: Duration = Duration::from_millis(100);
 
 /// The quality of the network.
 #[derive(Debug, Clone, Copy)]
 pub struct Quality {
-    /// The rate of each site's line, in each direction.
+    /// The rate of each site's link in Mbit/s, in each direction.
     pub mbit: f64,
     /// The round trip between any two sites.
     pub round_trip_ms: u64,
@@ -55,8 +55,9 @@ impl Quality {
 
 struct Lines {
     quality: Quality,
+    /// The pairs of sites that cannot reach each other.
     cut: Vec<[usize; 2]>,
-    /// When each site's outgoing and incoming line becomes free.
+    /// When each site's outgoing and incoming link becomes free.
     free_at: [[Instant; 2]; SITES.len()],
     sent_bytes: u64,
 }
@@ -73,6 +74,7 @@ impl Lines {
         let now = Instant::now();
         let mut passed = now;
         self.sent_bytes += bytes as u64;
+
         let is_lost = loss > 0.0
             && f64::from(u16::from_le_bytes(wmall_runtime::random::bytes())) < loss * 65_536.0;
         if is_lost
@@ -84,12 +86,14 @@ impl Lines {
         {
             return None;
         }
+
         for (direction, site) in [from, to].into_iter().enumerate() {
             let free_at =
                 Some(&mut self.free_at[site - 1][direction]).filter(|at| **at <= now + QUEUE)?;
             *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 * 8e-6 / mbit);
             passed = passed.max(*free_at);
         }
+
         Some(passed + Duration::from_millis(round_trip_ms) / 2)
     }
 }
@@ -122,9 +126,10 @@ pub fn at<T: Send>(site: usize, work: impl FnOnce() -> T + Send) -> T {
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
+/// A packet's arrival time and its bytes.
 type Packet = (Instant, Vec<u8>);
 
-/// Runs until the device is deleted.
+/// Routes the packets that site `from` sends, until its device is deleted.
 fn receive(from: usize, device: &Iface, lines: &Mutex<Lines>, routes: &[Sender<Packet>]) {
     let mut packet = [0; 2048];
     while let Ok(length) = device.recv(&mut packet) {
@@ -159,6 +164,7 @@ impl Wan {
             free_at,
             sent_bytes: 0,
         })));
+
         let devices = SITES.map(|site| {
             must(&format!("ip netns add {}", namespace(site)));
             at(site, || {
@@ -169,6 +175,7 @@ impl Wan {
                 Arc::new(device)
             })
         });
+
         for (from, device) in SITES.into_iter().zip(devices.clone()) {
             let routes = devices.clone().map(|to| {
                 let (route, packets) = channel();
@@ -178,10 +185,12 @@ impl Wan {
             let lines = wan.0.clone();
             std::thread::spawn(move || receive(from, &device, &lines, &routes));
         }
+
         wan
     }
 
-    /// Changes the network. Open connections remember their shortest round trip, so choose that before nodes start.
+    /// Changes the network's quality. Open connections remember their shortest round trip, so set
+    /// the round trip before nodes start.
     pub fn set(&self, quality: Quality) {
         self.0.lock().unwrap().quality = quality;
     }

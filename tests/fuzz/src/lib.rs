@@ -44,10 +44,12 @@ pub const TARGETS: [Target; 13] = [
 /// Reads arbitrary bytes as sealed content, a keyring, a reader's key, an age file, a credential file and a disclosure.
 pub fn sealed(bytes: &[u8]) {
     use wmall_client::{CredentialFile, Disclosure, Keyring, ReaderKey, SealKeys};
+
     let keys = SealKeys::new([[1; 32]]);
     if let Ok(content) = keys.open(bytes) {
         assert_eq!(keys.seal(&content).as_deref(), Ok(bytes));
     }
+
     let reader =
         ReaderKey::parse(&String::from_utf8_lossy(bytes)).unwrap_or_else(ReaderKey::generate);
     assert_eq!(reader.decrypt(bytes), None);
@@ -55,7 +57,9 @@ pub fn sealed(bytes: &[u8]) {
         Keyring::read(bytes, "bucket").and_then(|keyring| keyring.open::<u8>(&reader)),
         None
     );
+
     let _ = CredentialFile::read(bytes);
+
     let genesis = wmall_ledger::Genesis {
         version: 1,
         parameters: wmall_ledger::Parameters::default(),
@@ -72,9 +76,11 @@ pub fn sealed(bytes: &[u8]) {
     assert!(Disclosure::verify(bytes, &genesis).is_err());
 }
 
-/// Verifies arbitrary bytes as the action of each module that has proofs. None is valid for this transaction.
+/// Verifies arbitrary bytes as the action of each module that uses zero-knowledge proofs.
+/// Verification must fail.
 pub fn zero_knowledge(bytes: &[u8]) {
     use wmall_ledger::{AccountId, Body, Runtime, Unsigned};
+
     let chain = wmall_rbft::ChainId(wmall_rbft::Digest([7; 32]));
     let all = [20, 21].map(|module| {
         Unsigned::new(
@@ -92,6 +98,7 @@ pub fn zero_knowledge(bytes: &[u8]) {
         wmall_chain_runtime::Modules.verify_proofs(&all.each_ref()),
         [false; 2]
     );
+
     let (points, rest) = bytes.as_chunks();
     let _ = wmall_proofs::amount::balances(
         (points, 0),
@@ -108,9 +115,11 @@ pub fn frames_and_answers(bytes: &[u8]) {
         assert!(length <= codec::MAX_MESSAGE);
         let _ = codec::decode::<Request>(&body[..length.min(body.len())]);
     }
+
     if let Ok(request) = codec::decode::<Request>(bytes) {
         assert_eq!(codec::encode(&request), bytes);
     }
+
     if let Ok(answer) = codec::decode::<Result<Response, RpcError>>(bytes) {
         let again = codec::encode(&answer);
         assert_eq!(
@@ -142,6 +151,7 @@ pub fn journal(bytes: &[u8]) {
     let Some((at, junk)) = place(bytes) else {
         return;
     };
+
     let options = || Options {
         identity: [5; 16],
         nonce: |number| [number as u8; 16],
@@ -152,9 +162,11 @@ pub fn journal(bytes: &[u8]) {
         replay_from: None,
         name: "fuzz".into(),
     };
+
     let disk = SimDisk::new();
     let journal =
         Journal::open(Arc::new(disk.clone()), options(), |_| Ok(())).expect("an empty folder");
+
     let mut ends = Vec::new();
     for n in 0..12u8 {
         let record = Record {
@@ -168,12 +180,14 @@ pub fn journal(bytes: &[u8]) {
         ends.push(place.offset + Journal::record_bytes(1, 100));
     }
     drop(journal);
+
     let file = disk.open("0000000000.seg").expect("a segment");
     let at = usize::from(at) % 4096;
     let junk = &junk[..junk.len().min(4096 - at)];
     file.write_at(&[bytes::Bytes::copy_from_slice(junk)], at as u64)
         .expect("in bounds");
     file.sync_all().expect("a sync");
+
     let mut seen = Vec::new();
     let opened = Journal::open(Arc::new(disk), options(), |found| {
         seen.push(found.meta.to_vec());
@@ -199,6 +213,7 @@ pub fn segment(bytes: &[u8]) {
     }
 }
 
+/// Splits fuzzer input into an offset and the bytes to write there.
 fn place(bytes: &[u8]) -> Option<(u16, &[u8])> {
     let (at, junk) = bytes.split_first_chunk::<2>()?;
     Some((u16::from_le_bytes(*at), junk))
@@ -266,8 +281,10 @@ pub fn ledger(bytes: &[u8]) {
         let genesis = small_genesis();
         (genesis.id(), genesis.state().expect("a good one"))
     });
+
     if let Ok(transaction) = Transaction::check(bytes, id, &Anybody) {
         assert_eq!(wmall_ledger::encode(&transaction), bytes);
+
         let sequence = Sequence(1);
         let epoch = Epoch(0);
         let time = Time(1);
@@ -282,6 +299,7 @@ pub fn ledger(bytes: &[u8]) {
             proposal,
             transactions,
         };
+
         let done =
             wmall_ledger::execute(&Modules, state, &block).expect("a state that can be read");
         let is_done = |outcome: &&Outcome| matches!(outcome, Outcome::Done(_));
@@ -290,10 +308,12 @@ pub fn ledger(bytes: &[u8]) {
             "a nonce is good once"
         );
     }
+
     if let Ok(genesis) = wmall_ledger::decode::<Genesis>(bytes) {
         assert_eq!(wmall_ledger::encode(&genesis), bytes);
         let _ = genesis.state();
     }
+
     let root = Digest([7; 32]);
     let account = AccountId([0; 32]);
     if let Ok(proof) = wmall_ledger::decode::<AccountProof>(bytes) {
@@ -342,10 +362,12 @@ pub fn consensus(bytes: &[u8]) {
     let (Some(&own), Ok(set)) = (keys.first(), ValidatorSet::new(Epoch(0), keys.clone())) else {
         return;
     };
+
     let mut memory = Durable::new(set);
     let Ok(mut replica) = Rbft::new(chain, config, (own, Box::new(Anybody)), memory.clone()) else {
         return;
     };
+
     let mut inputs = vec![Input::Start {
         secret: Nonce(1),
         change: None,
@@ -360,6 +382,7 @@ pub fn consensus(bytes: &[u8]) {
     // The fuzzer cannot guess the replica's request nonces, so some responses are patched with the latest
     // one.
     let mut asked = Nonce(0);
+
     loop {
         while let Some(input) = inputs.pop() {
             for output in replica.step(Time(now), input) {
@@ -400,6 +423,8 @@ pub fn consensus(bytes: &[u8]) {
                 }
             }
         }
+
+        // Each message has a header: the sender and flags, a delay, and a two-byte length.
         let Some((&[who, wait, low, high], more)) = rest.split_first_chunk::<4>() else {
             return;
         };
@@ -410,6 +435,7 @@ pub fn consensus(bytes: &[u8]) {
         done = who & 0x80 != 0;
         finds = who & 0x40 != 0;
         inputs.push(Input::Tick);
+
         let Ok(mut decoded) = Message::decode(message) else {
             continue;
         };
@@ -419,6 +445,7 @@ pub fn consensus(bytes: &[u8]) {
         {
             *nonce = asked;
         }
+
         let max_batches = config.max_batches;
         let window = config.window();
         let rules = Rules {
@@ -438,9 +465,11 @@ pub fn consensus(bytes: &[u8]) {
     }
 }
 
-/// A module that the instrumenter accepts must compile, and its methods must stop within their limit.
+/// Loads arbitrary bytes as a contract. A module that the instrumenter accepts must compile, and
+/// its methods must run deterministically and stop within their work limit.
 pub fn contract(bytes: &[u8]) {
     use wmall_wasm::{Function, Host, Program, Stop};
+
     struct Left(u64);
     impl Host for Left {
         fn charge(&mut self, work: u64) -> Result<u64, Stop> {
@@ -452,9 +481,11 @@ pub fn contract(bytes: &[u8]) {
             Ok("1".into())
         }
     }
+
     let Ok(module) = wmall_wasm::instrument(bytes) else {
         return;
     };
+
     let program = Program::compile(bytes).unwrap();
     for method in &module.methods {
         let [first, second] = [0; 2].map(|_| program.run(Some(method), &mut Left(5000)));

@@ -36,6 +36,7 @@ impl Net {
             ]
             .concat(),
         );
+
         let id = GenesisFiles::new(&cluster.folder().join("genesis"))
             .load()
             .unwrap()
@@ -43,6 +44,7 @@ impl Net {
         let [long, short] = [wmall_archive::long_bucket, wmall_archive::short_bucket]
             .map(|name| name(&id).unwrap().to_string());
         let members = (1..=members).map(|n| format!("metadata-{n}")).collect();
+
         Self {
             cluster,
             members,
@@ -53,6 +55,7 @@ impl Net {
         }
     }
 
+    /// Runs `wmall devnet VERB` on all these nodes concurrently.
     fn each(&self, verb: &str, nodes: &[impl AsRef<str> + Sync]) {
         std::thread::scope(|scope| {
             nodes.iter().for_each(|node| {
@@ -72,8 +75,8 @@ impl Net {
 
     /// Runs the remedy that a rolled-back validator prints when it exits.
     ///
-    /// It rejoins by itself only if it is among the signers of the archive's certificate. Otherwise
-    /// a peer may show it a lost vote, which it cannot tell from that of a second process.
+    /// The validator rejoins automatically only if it signed the archive's certificate. Otherwise a
+    /// peer may show it one of its lost votes, which looks the same as a vote of a second process.
     fn rejoin_stale_validators(&self) {
         for validator in self
             .rolled_back
@@ -115,6 +118,7 @@ impl Net {
         self.told.keys().next_back().copied().unwrap_or(0)
     }
 
+    /// Submits one record, and remembers the hash of its final block.
     fn pay(&mut self) {
         let (_, at) = grow_to(&self.cluster, 0);
         let hash = self.cluster.json(&["chain", "block", &at.to_string()])["hash"].clone();
@@ -218,6 +222,7 @@ impl Net {
 
     fn restore_metadata(&self) {
         self.each("stop", &self.members);
+
         let mut life = None;
         for member in &self.members {
             std::fs::remove_dir_all(self.data(member)).unwrap();
@@ -228,6 +233,7 @@ impl Net {
                 life.as_deref(),
             );
         }
+
         self.each("start", &self.members);
     }
 
@@ -259,6 +265,7 @@ impl Net {
                 || String::from_utf8_lossy(&removed.stderr).contains("not_found"),
             "{removed:?}"
         );
+
         self.each("stop", &[restarted]);
         self.each("start", &[restarted]);
         wait_until("the file is rewritten", LONG, || {
@@ -277,6 +284,7 @@ impl Net {
         let height = height(&self.cluster, "final_height");
         self.wait_all(|v| v["final_height"] == height);
         self.each("stop", &VALIDATORS);
+
         for validator in VALIDATORS {
             let config = self.cluster.node_config(validator).display().to_string();
             let right = height.to_string();
@@ -287,6 +295,7 @@ impl Net {
             let resumed = wmall(&[&resume[..], &[&right, "--yes"]].concat());
             assert!(resumed.status.success(), "{resumed:?}");
         }
+
         self.each("start", &VALIDATORS);
         self.wait_all(|v| v["state"] == "active");
     }
@@ -299,6 +308,7 @@ impl Net {
                 "block {at}"
             );
         }
+
         assert_eq!(
             self.cluster
                 .json(&["chain", "audit", "--to", &self.top().to_string()])["blocks"],
@@ -316,6 +326,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     net.grow_past(70);
     net.wait_all(|v| v["first_block"].as_u64() > Some(10));
     let segments = files(&net.cluster, &net.long, Kind::Segment);
+
     // Without data nodes the validators can find the gap but not repair it.
     let data = ["data-1", "data-2", "data-3"];
     net.each("stop", &data);
@@ -327,6 +338,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
             .unwrap()
             .contains("allow-deletion")
     );
+
     // The missing snapshot may raise the finding before the segment scan has finished.
     wait_until(
         "no validator counts the lost segments as archived",
@@ -336,6 +348,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     net.cluster
         .fails(&["meta", "allow-deletion"])
         .expect(5, "unsafe");
+
     let mut config: toml::Table = std::fs::read_to_string(net.cluster.config())
         .unwrap()
         .parse()
@@ -357,6 +370,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
         "{}",
         unchecked.stderr
     );
+
     net.each("start", &data);
     net.allow_deletion();
     assert_eq!(
@@ -365,7 +379,9 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
     );
     net.wait_archived();
     net.assert_final_blocks_are_readable();
+
     net.delete_newest(Kind::Snapshot, "validator-2");
+
     // Rebuilding the transaction index reads the pruned blocks from the archive.
     net.each("stop", &VALIDATORS[..1]);
     std::fs::remove_dir_all(net.data(VALIDATORS[0]).join("transactions")).unwrap();
@@ -390,14 +406,17 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 #[ignore = "test-all"]
 fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     let mut net = Net::up(1, &["--data", "3"]);
+
     // Force a view change, so that the backups are not from the first view.
     let first = [primary(&net.cluster).0];
     net.each("stop", &first);
     net.pay();
     net.each("start", &first);
     net.wait_archived();
+
     net.back_up_validators();
     net.grow_past(40);
+
     net.roll_back(&VALIDATORS);
     net.wait_adopted();
     assert!(
@@ -415,8 +434,10 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
             .starts_with("The chain is halted")
     );
     net.assert_final_blocks_are_readable();
+
     net.resume();
     net.grow_past(net.top());
+
     // Rolling one validator back to before the resume does not disturb the others.
     net.roll_back(&VALIDATORS[..1]);
     net.wait_all(|v| v["state"] == "active" && v["epoch"] == 1);
@@ -436,7 +457,7 @@ fn stop_a_signer_of_the_view(net: &mut Net) -> Option<&'static str> {
     net.wait_all(|v| v["state"] == "active" && v["view"].as_u64() >= Some(view));
     net.wait_archived();
 
-    // One of them misses the next checkpoint, whose certificate replaces the earlier ones.
+    // One signer misses the next checkpoint, whose certificate replaces the earlier certificates.
     let signer = VALIDATORS
         .into_iter()
         .find(|name| **name != replaced && **name != current)?;
@@ -452,6 +473,7 @@ fn stop_a_signer_of_the_view(net: &mut Net) -> Option<&'static str> {
     if status(&net.cluster)["view"] == view {
         return Some(signer);
     }
+
     net.cluster.devnet("start", signer, &[]);
     net.wait_all(|v| v["state"] == "active");
     None
@@ -483,6 +505,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     net.grow_past(0);
     net.back_up_validators();
     net.grow_past(60);
+
     // Validators do not prune while the archive has only one replica.
     assert!(
         net.wait_finding("ARCHIVE_WEAK")["what"]
@@ -491,6 +514,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
             .contains("node")
     );
     net.wait_all(|v| v["first_block"].as_u64() <= Some(1));
+
     net.cluster.observe(|observer| observer.allow_forks(true));
     net.each("stop", &net.members);
     net.roll_back(&VALIDATORS);
@@ -498,14 +522,17 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
         grow_to(&net.cluster, 0).1 < net.top(),
         "the chain runs without its store"
     );
+
     net.each("start", &net.members);
     net.wait_finding("CHAIN_FORKED");
     net.wait_all(|v| v["state"] == "forked");
     net.cluster.fails(&["chain", "audit"]).expect(4, "forked");
+
     net.each("stop", &net.members);
     net.each("stop", &VALIDATORS[..1]);
     net.each("start", &VALIDATORS[..1]);
     wait_for(&net.cluster, VALIDATORS[0], |v| v["state"] == "forked");
+
     // Follow the runbook's steps for keeping the archived history.
     net.each("stop", &VALIDATORS);
     net.each("start", &net.members);
@@ -526,12 +553,15 @@ fn final_blocks_survive_random_incidents() {
     let rounds = number("WMALL_ROUNDS", 3);
     let mut random = Rng::new(number("WMALL_SEED", 18));
     let mut net = Net::up(3, &["--data", "5"]);
+
     let nodes =
         ["validator", "metadata", "data"].map(|role| (1..=3).map(move |n| format!("{role}-{n}")));
     let nodes: Vec<String> = nodes.into_iter().flatten().collect();
+
     net.grow_past(0);
     net.back_up_metadata();
     net.back_up_validators();
+
     let mut counts = BTreeMap::new();
     for _ in 0..rounds {
         let validator = VALIDATORS[random.roll(4) as usize];
@@ -541,6 +571,7 @@ fn final_blocks_survive_random_incidents() {
         let fault = faults[random.roll(faults.len() as u64) as usize];
         eprintln!("{fault} at block {}", net.top());
         *counts.entry(fault).or_insert(0) += 1;
+
         match fault {
             "kill" => {
                 let node = &nodes[random.roll(nodes.len() as u64) as usize];
@@ -572,11 +603,13 @@ fn final_blocks_survive_random_incidents() {
             "tail" => net.delete_newest(Kind::Tail, validator),
             _ => net.delete_newest(Kind::Snapshot, validator),
         }
+
         net.wait_all(|v| {
             let is_settled = v["connected"] == 4 && v["adopting_height"].is_null();
             is_settled && v["final_height"].as_u64() >= Some(net.top())
         });
         net.assert_final_blocks_are_readable();
+
         let findings = net.findings();
         assert!(!findings.contains_key("CHAIN_FORKED"), "{findings:?}");
         if findings.contains_key("CHAIN_STOPPED") {
@@ -585,6 +618,7 @@ fn final_blocks_survive_random_incidents() {
         }
         net.grow_past(net.top());
     }
+
     net.assert_final_blocks_are_readable();
     println!(
         "{counts:?}; {} blocks, none lost or contradicted",

@@ -63,6 +63,7 @@ fn grow_to(cluster: &Cluster, blocks: u64) -> (String, u64) {
         .display()
         .to_string();
     let file = cluster.write("record", &[7; 1000]);
+
     loop {
         let sent = cluster.json(&["chain", "record", "--key", &key, "--topic", "t", &file]);
         let at = sent["height"].as_u64().unwrap();
@@ -151,6 +152,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         wmall_archive::short_bucket(&id),
     ]
     .map(Result::unwrap);
+
     // Archiving continues after killing the next segment's writer, a data node and the metadata leader.
     let (old, old_at) = grow_to(&cluster, SEGMENT);
     let leader = cluster.leader();
@@ -162,6 +164,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     wait_until("two segments are archived", LONG, || {
         files(&cluster, long.as_str(), Kind::Segment).len() >= 2
     });
+
     // Plant invalid files under valid names: one with a made-up range, and one that ends where the second
     // segment does.
     let junk = cluster.write("junk", &[9; 5000]);
@@ -177,11 +180,12 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     };
     forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT - 10);
     forge(long.as_str(), Kind::Segment, 20, 2 * SEGMENT);
+
     for node in [&writer, "data-1", &leader] {
         cluster.devnet("start", node, &[]);
     }
-    // The writer is too little behind to need a snapshot. It fetches blocks from the archive and skips the
-    // invalid files.
+    // The writer is not far enough behind to need a snapshot. It fetches blocks from the archive
+    // and skips the invalid files.
     wait_for(&cluster, &writer, |v| v["height"].as_u64() >= Some(at));
     assert!(said(&cluster, &writer, "replayed blocks from the archive") > 0);
     assert_eq!(
@@ -201,6 +205,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let full = height(&cluster, "height") + SEGMENT;
     grow_to(&cluster, full);
     assert!(height(&cluster, "persisted_height") < full);
+
     let writer = next_writer(&cluster);
     cluster.devnet("kill", &writer, &[]);
     down.iter()
@@ -209,6 +214,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         height(&cluster, "persisted_height") >= full
     });
     cluster.devnet("start", &writer, &[]);
+
     // Segments do not depend on which validator was the primary.
     let (primary, view) = primary(&cluster);
     cluster.devnet("kill", &primary, &[]);
@@ -218,18 +224,21 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     wait_until("all is archived", LONG, || {
         height(&cluster, "persisted_height") >= at
     });
+
     // A validator counts a file as archived only if it has produced the same bytes itself.
     for validator in 1..=4 {
         wait_for(&cluster, &format!("validator-{validator}"), |v| {
             v["persisted_height"].as_u64() >= Some(at)
         });
     }
+
     let segments = files(&cluster, long.as_str(), Kind::Segment);
     let segments: Vec<_> = segments
         .into_iter()
         .filter(|name| name.file != junk_file)
         .collect();
     assert!(segments.len() >= 4, "{segments:?}");
+
     let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
     let mut next = Sequence(1);
     for name in &segments {
@@ -238,6 +247,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             "each block is in one segment: {segments:?}"
         );
         next = name.last.next();
+
         let path = cluster.path("segment");
         cluster.run(&["get", &name.file.to_string(), "-O", &path]);
         let mut reader = SegmentReader::open(std::fs::File::open(&path).unwrap(), &id).unwrap();
@@ -247,6 +257,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         }
         let last = last.unwrap();
         assert_eq!(last.sequence, name.last);
+
         // The segment's proof links its last block to a checkpoint signed by a quorum.
         let proof = proofs
             .iter()
@@ -264,6 +275,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             )
             .unwrap();
     }
+
     wait_until("one tail is left", LONG, || {
         files(&cluster, short.as_str(), Kind::Tail).len() <= 1
     });
@@ -278,6 +290,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let ingest = ["chain", "ingest", "--key", &key, "--check", &file];
     let sent = [cluster.json(&ingest), cluster.json(&ingest)].map(|files| files[0]["sent"].clone());
     assert_eq!((sent[0].as_u64(), sent[1].as_u64()), (Some(5), Some(0)));
+
     let growth = cluster.json(&["capacity", "forecast"])["chain"].clone();
     assert!(
         growth["bytes_per_day"].as_u64() > Some(0) && growth["blocks"].as_u64() >= Some(SEGMENT),
@@ -292,12 +305,14 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     let newest_snapshot = newest().unwrap();
     let beyond = newest_snapshot.last.0 + SNAPSHOT;
     forge(short.as_str(), Kind::Snapshot, beyond, beyond);
+
     // Purge one of the snapshot's files, so that it must come from another validator.
     let history = files(&cluster, short.as_str(), Kind::History)
         .pop()
         .unwrap();
     assert_eq!(history.last, newest_snapshot.last);
     cluster.run(&["rm", "--purge", &format!("{short}/{history}")]);
+
     // Plant an invalid, oversized proof that sorts before the checkpoint's real proof.
     let proofs = files(&cluster, long.as_str(), Kind::Checkpoint);
     let proof = proofs
@@ -311,6 +326,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         ..*proof
     };
     cluster.put(&path, &[&format!("{long}/{before}")]);
+
     cluster.devnet("kill", "validator-3", &[]);
     let liar_name = asked_first(&cluster, &newest_snapshot.file.to_string());
     let liar = ByzantineNode::instead_of(&cluster, &liar_name, &["wrong-bytes"]);
@@ -318,6 +334,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
     wait_for(&cluster, "validator-3", |v| {
         v["height"].as_u64() >= Some(at)
     });
+
     // A validator that had not yet seen the file in the store may have uploaded it again.
     let is_back = files(&cluster, short.as_str(), Kind::History).contains(&history);
     assert!(is_back || said(&cluster, "validator-3", "fetched it from a peer") > 0);
@@ -335,6 +352,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             "fails its hash check; trying another node"
         ) > 0
     );
+
     drop(liar);
     cluster.devnet("start", &liar_name, &[]);
     assert!(
@@ -344,11 +362,13 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             "skipping an unusable snapshot in the archive"
         ) > 0
     );
+
     // The rejoin starts a new epoch in the middle of a segment, which must still be identical on all
     // validators.
     wait_for(&cluster, "validator-3", |v| {
         v["state"] == "active" && v["epoch"].as_u64() >= Some(1)
     });
+
     // A segment's name contains its hash, so equal names mean that all validators produced the same bytes.
     wait_until("all make the same segment again", LONG, || {
         grow_to(&cluster, height(&cluster, "height") + SEGMENT / 2);
@@ -369,6 +389,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         cluster.json(&["chain", "audit", "--to", &at.to_string()])["blocks"],
         at
     );
+
     for (transaction, at) in [(&transaction, at), (&old, old_at)] {
         let folder = export(&cluster, at);
         let height = at.to_string();
@@ -385,10 +406,12 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         let trust = cluster.path("trust");
         cluster.run(&[&verify[..], &["--save", &trust]].concat());
         cluster.run(&[&verify[..], &["--trust", &trust]].concat());
+
         let file = Path::new(&folder).join(format!("block-{at}.bin"));
         let bytes = std::fs::read(&file).unwrap();
         std::fs::write(&file, [&bytes[..], &[0]].concat()).unwrap();
         cluster.fails(&verify).expect(1, "bad_proof");
+
         let ends = std::fs::read(Path::new(&folder).join("epochs.bin")).unwrap();
         assert!(proves(&genesis, &bytes, &ends));
         let flipped = |bytes: &[u8], at: usize| {
@@ -397,6 +420,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             changed
         };
         assert!((0..bytes.len()).all(|at| !proves(&genesis, &flipped(&bytes, at), &ends)));
+
         // Only the final checkpoints of epochs before the block's own are verified; later ones are not
         // needed.
         let of_it = decode::<FinalBlock>(&bytes)
@@ -408,6 +432,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
             > 0;
         assert!(!of_it || (0..ends.len()).all(|at| !proves(&genesis, &bytes, &flipped(&ends, at))));
     }
+
     // A trusted checkpoint that was saved much earlier is still part of the chain.
     let end = at.to_string();
     let trust = cluster.path("trust");
@@ -415,6 +440,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         cluster.json(&["chain", "audit", "--to", &end, "--trust", &trust])["blocks"],
         at
     );
+
     let mut random = Rng::new(18);
     let mut proven = 0;
     while proven < PROOFS {
@@ -424,6 +450,7 @@ fn every_block_is_in_the_store_once_and_proves_itself() {
         let Some(transaction) = block["transactions"][0].as_str() else {
             continue;
         };
+
         let height = at.to_string();
         let folder = export(&cluster, at);
         let verify = [
@@ -463,6 +490,7 @@ fn proves(genesis: &Genesis, block: &[u8], ends: &[u8]) -> bool {
     ) else {
         return false;
     };
+
     let epoch = found.checkpoint.checkpoint.epoch;
     let needed = ends.iter().filter(|end| end.checkpoint.epoch < epoch);
     let is_led_there = needed
@@ -494,11 +522,13 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     wait_until("something is archived", LONG, || {
         height(&cluster, "persisted_height") > 0
     });
+
     let view = height(&cluster, "view");
     let since = Instant::now();
     for node in ["metadata-1", "metadata-2", "metadata-3"] {
         cluster.devnet("kill", node, &[]);
     }
+
     // After all validators restart during the storage outage, the chain continues up to the archive bound.
     let validators = ["validator-1", "validator-2", "validator-3", "validator-4"];
     validators
@@ -507,6 +537,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     validators
         .iter()
         .for_each(|v| cluster.devnet("start", v, &[]));
+
     let users = ChainUsers::of(&cluster);
     users.fill_until_the_chain_waits();
     let stands_at = height(&cluster, "height");
@@ -515,7 +546,8 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
         persisted > 0 && stands_at == persisted + BOUND,
         "{stands_at}, archived up to {persisted}"
     );
-    // Restarted at the bound, they still know their height and persisted height.
+
+    // After a restart at the bound, the validators still know their height and persisted height.
     validators
         .iter()
         .for_each(|v| cluster.devnet("kill", v, &[]));
@@ -525,6 +557,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
     wait_until("they are where they were", LONG, || {
         height(&cluster, "persisted_height") == persisted && height(&cluster, "height") == stands_at
     });
+
     // A wiped validator starts from another validator's snapshot.
     let all = status(&cluster)["validators"].clone();
     let wiped = all
@@ -541,6 +574,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
         said(&cluster, wiped, "restored the state from a peer's snapshot"),
         1
     );
+
     // Outlast both the timeout of calls to the store and the backoff after a failure.
     wait_until("the store has been away for long", LONG, || {
         since.elapsed() > OUTAGE
@@ -554,6 +588,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
         view,
         "nobody was voted out for it"
     );
+
     wait_until("all is archived", LONG, || {
         height(&cluster, "persisted_height") >= stands_at
     });
@@ -561,6 +596,7 @@ fn a_chain_waits_for_its_archive_and_goes_on_by_itself() {
         cluster.json(&["chain", "audit", "--to", &stands_at.to_string()])["blocks"],
         stands_at
     );
+
     assert_only_signed_copies_count(&cluster);
     assert_a_bucket_must_keep_its_files(&cluster);
 }
@@ -573,9 +609,11 @@ fn assert_only_signed_copies_count(cluster: &Cluster) {
         .unwrap();
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
     let store = runtime.block_on(Client::open(&config)).unwrap();
+
     let file = cluster.put(&cluster.write("signed-for", &[3; 5000]), &["--ack", "all"]);
     let check = || runtime.block_on(store.check(file.parse().unwrap(), Ack::Quorum, 1));
     check().unwrap();
+
     let chunk = cluster.json(&["file", "show", &file])["chunks"][0]
         .as_str()
         .unwrap()
@@ -587,6 +625,7 @@ fn assert_only_signed_copies_count(cluster: &Cluster) {
     two.iter()
         .for_each(|node| cluster.devnet("kill", node, &[]));
     assert_eq!(check().unwrap_err().code(), ErrorCode::TooFewReceipts);
+
     two.iter()
         .for_each(|node| cluster.devnet("start", node, &[]));
     wait_until("they sign again", LONG, || check().is_ok());
@@ -608,6 +647,7 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
             key,
         )
     };
+
     let council = new_key("council.key").0;
     cluster.run(&[
         "chain",
@@ -634,6 +674,7 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
             &address,
         ]);
     }
+
     let id = GenesisFiles::new(Path::new(&genesis)).load().unwrap().id();
     let long = wmall_archive::long_bucket(&id).unwrap().to_string();
     cluster.run(&["bucket", "create", &long]);
@@ -642,6 +683,7 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
         "create",
         wmall_archive::short_bucket(&id).unwrap().as_str(),
     ]);
+
     let data = cluster.path("other-data");
     let store = cluster.config();
     let validator = Beside::like(
@@ -664,6 +706,7 @@ fn assert_a_bucket_must_keep_its_files(cluster: &Cluster) {
             .log()
             .contains("has a retention period of less than one year")
     });
+
     cluster.run(&["bucket", "set", &long, "--retain", "10years"]);
     wait_until("it archives", LONG, || {
         validator.log().contains("archiving has resumed")

@@ -1,10 +1,12 @@
-//! With all validators down, a wiped one recovers from the store alone: across many epochs, despite misnamed
-//! files, and with a crash at each step. Finally it recovers while its only peer is a lying validator.
+//! With all validators down, a wiped validator recovers from the store alone: across many epochs,
+//! despite misnamed files, and with a crash at each step. Finally it recovers while its only peer
+//! is a lying validator.
 
 use super::*;
 
 /// More epochs than consensus keeps validator sets for.
 const EPOCHS: u64 = 12;
+/// The validator that is wiped and recovers alone.
 const LONE: &str = "validator-4";
 
 /// Advances the chain through `EPOCHS` epochs by council decisions.
@@ -16,6 +18,7 @@ fn pass_epochs(cluster: &Cluster) {
         .to_string();
     let users = ChainUsers::of(cluster);
     let file = cluster.path("decision");
+
     for epoch in 1..=EPOCHS {
         cluster.run(&["chain", "council", "seats", "--out", &file]);
         cluster.run(&["chain", "council", "sign", "--key", &council, &file]);
@@ -30,6 +33,7 @@ fn pass_epochs(cluster: &Cluster) {
             });
         });
     }
+
     users.act();
 }
 
@@ -44,6 +48,7 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
     wait_for(cluster, &writer, |v| {
         v["state"] == "active" && v["connected"] == 4
     });
+
     let mut at = 0;
     wait_until("the writer has ended", LONG, || {
         // If another validator archived the block first, submit more until it is the writer's turn again.
@@ -57,6 +62,7 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
         "{}",
         ending.log()
     );
+
     [&leader, "data-1"]
         .iter()
         .for_each(|node| cluster.devnet("kill", node, &[]));
@@ -67,6 +73,7 @@ fn a_writer_ends_in_mid_put(cluster: &Cluster, tails: &str) {
         files(cluster, tails, Kind::Tail).is_sorted_by(|one, next| one.last < next.last),
         "one object"
     );
+
     [&leader, "data-1", &writer]
         .iter()
         .for_each(|node| cluster.devnet("start", node, &[]));
@@ -108,8 +115,10 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
         wmall_archive::short_bucket(&id),
     ]
     .map(|name| name.unwrap().to_string());
+
     a_writer_ends_in_mid_put(&cluster, &short);
     pass_epochs(&cluster);
+
     // Make the archive end with a snapshot, then a segment, then a tail segment.
     let base = (height(&cluster, "height") + 1).next_multiple_of(SNAPSHOT);
     let (_, end) = grow_to(&cluster, base + SEGMENT + 1);
@@ -179,13 +188,14 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
                 ending.log()
             );
         }
+
         let seen = said(&cluster, LONE, &last.to_string());
         cluster.devnet("start", LONE, &[]);
         wait_for(&cluster, LONE, |v| {
             v["final_height"].as_u64() >= Some(reached) && v["epoch"] == EPOCHS
         });
         if reached == end {
-            // It must derive the segment boundaries without help from another validator.
+            // The validator must derive the segment boundaries without help from a peer.
             wait_until("it derives the true segments", LONG, || {
                 said(&cluster, LONE, &last.to_string()) > seen
             });
@@ -204,7 +214,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
         "--purge",
         &format!("{short}/{}", newest(&short, Kind::History).unwrap()),
     ]);
-    // Make both read-only, or they would upload the snapshot again.
+    // Give both validators read-only access, or they would upload the snapshot again.
     for name in ["validator-1", LONE] {
         cluster.run(&[
             "user",
@@ -214,6 +224,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
             &format!("{short}:read"),
         ]);
     }
+
     let _liar = Beside::faulty(&cluster.node_config("validator-1"), &["lies"]);
     wait_for(&cluster, "validator-1", |v| v["height"].is_u64());
     cluster.devnet("start", LONE, &["--wipe"]);
@@ -224,6 +235,7 @@ fn a_validator_comes_back_by_the_store_alone_however_often_it_ends() {
             "the snapshot's block history does not match the checkpoint",
         ) > 0
     });
+
     // The liar forges only its first response, so the second attempt succeeds.
     cluster.devnet("stop", LONE, &[]);
     cluster.devnet("start", LONE, &["--wipe"]);

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A key file with the two forms of its account.
+/// The path of a key file, with its account's address and its public key.
 pub(crate) struct User {
     pub(crate) key: String,
     pub(crate) address: String,
@@ -115,6 +115,7 @@ pub(crate) fn assert_says(text: &str, part: &str) {
 fn an_asset_is_created_issued_held_and_burnt() {
     let cluster = &up();
     let [shop, alice, bob] = ["shop", "alice", "bob"].map(|name| User::new(cluster, name));
+
     let create = [
         "asset",
         "create",
@@ -127,6 +128,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
     ];
     shop.sends(cluster, &create);
     assert_says(&bob.fails(cluster, &create), "symbol");
+
     let issue = |amount| ["asset", "issue", "TEA", &alice.address, "--amount", amount];
     shop.sends(cluster, &issue("60"));
     assert_says(&shop.fails(cluster, &issue("40.01")), "cap");
@@ -142,6 +144,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
     for part in [&alice.address, &bob.address, "2.50 TEA", "a pot"] {
         assert_says(&shown, part);
     }
+
     assert_says(
         &alice.fails(cluster, &to_bob(&["--amount", "1,000"])),
         "ambiguous",
@@ -150,6 +153,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
         &alice.fails(cluster, &to_bob(&["--amount", "0.001"])),
         "too many decimals",
     );
+
     let typo = if bob.address.ends_with('q') { 'p' } else { 'q' };
     let mistyped = format!("{}{typo}", &bob.address[..bob.address.len() - 1]);
     assert_says(
@@ -182,6 +186,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
         (&open(&shop)[0]["id"], open(&bob)),
         (&placed["hold"], serde_json::json!([]))
     );
+
     let escrow = [
         "chain",
         "transfer",
@@ -195,6 +200,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
         &alice.fails(cluster, &["chain", "hold", "void", id]),
         "payee",
     );
+
     shop.sends(cluster, &["chain", "hold", "capture", id, "--amount", "4"]);
     cluster
         .fails(&["chain", "hold", "show", id])
@@ -209,9 +215,11 @@ fn an_asset_is_created_issued_held_and_burnt() {
         &["asset", "set", "TEA", "--freeze", &alice.address],
     );
     assert_says(&alice.fails(cluster, &to_bob(&["1"])), "frozen");
+
     shop.sends(cluster, &["asset", "burn", "TEA", "--amount", "4"]);
     shop.sends(cluster, &["asset", "set", "TEA", "--issuer", &bob.address]);
     assert_says(&shop.fails(cluster, &issue("1")), "issuer");
+
     let tea = cluster.json(&["asset", "show", "TEA"]);
     assert_eq!(
         (&tea["supply"], &tea["cap"]),
@@ -238,6 +246,7 @@ fn an_asset_is_created_issued_held_and_burnt() {
         &cluster.path("out"),
     ]);
     assert!(std::fs::read(cluster.path("out")).unwrap() == data);
+
     cluster
         .fails(&[
             "chain",
@@ -265,6 +274,7 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
             reference,
         ]
     };
+
     let results: Vec<Value> = std::thread::scope(|scope| {
         let racing = Vec::from_iter(
             (0..8).map(|_| scope.spawn(|| payer.sends(cluster, &pay("5", "order 1")))),
@@ -279,6 +289,7 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
         results.iter().all(|result| result["id"] == first["id"]),
         "{results:?}"
     );
+
     assert_says(
         &payer.fails(cluster, &pay("6", "order 1")),
         "different payment",
@@ -297,14 +308,17 @@ fn a_reference_pays_once_despite_races_and_timeouts() {
     ]
     .concat();
     cluster.fails(&hasty).expect(6, "timeout");
+
     cluster.devnet("start", VALIDATORS[2], &[]);
     payer.sends(
         cluster,
         &[&["--timeout", "120s"][..], &pay("7", "order 2")].concat(),
     );
+
     // This payment follows both attempts.
     payer.sends(cluster, &pay("100", "order 3"));
     assert_eq!(payee.balance(cluster, 0), 5 + 7 + 100);
+
     // The payee's history marks every transaction that only repeated a reference.
     cluster.wait_answer(
         &["chain", "history", &payee.address],
@@ -331,6 +345,7 @@ fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
         User::new(cluster, "a"),
         User::new(cluster, "b"),
     ];
+
     let file = cluster.path("decision");
     let out_of_range = [
         "chain",
@@ -342,11 +357,13 @@ fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
         &file,
     ];
     assert_says(&cluster.fails(&out_of_range).stderr, "between 0 and 1");
+
     decide(cluster, &["parameters", "--set", "ledger.restricted=1"]);
     decide(cluster, &["seats"]);
     wait_for(cluster, "the next epoch begins", |validator| {
         validator["epoch"] == 1
     });
+
     let record = [
         "chain",
         "record",
@@ -360,6 +377,7 @@ fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
         "permit",
     );
     assert_says(&shop.fails(cluster, &["asset", "create", "TEA"]), "permit");
+
     decide(cluster, &["permit", &shop.address]);
     shop.sends(cluster, &["asset", "create", "TEA"]);
     guest.sends(cluster, &[&record[..], &["--sponsor", &shop.key]].concat());
@@ -371,6 +389,7 @@ fn a_restricted_chain_needs_a_permit_a_sponsor_or_a_fee() {
     });
     operator.sends(cluster, &["chain", "transfer", &guest.address, "10"]);
     assert_eq!(guest.sends(cluster, &record)["fee"], 10);
+
     decide(cluster, &["spend", &shop.address, "20"]);
     assert_eq!(
         (shop.balance(cluster, 0), guest.balance(cluster, 0)),

@@ -1,4 +1,5 @@
-//! Elects validators on a chain of real processes under load, and has the new ones decide on a proposal.
+//! Elects validators on a chain of real processes under load, and has the new validators decide on
+//! a proposal.
 
 use super::assets::{User, assert_says, decide, enact};
 use super::points::{up_in_production, words};
@@ -15,6 +16,7 @@ fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
     let address =
         std::net::SocketAddr::new(first.ip(), wmall_runtime::ports::free().unwrap().port())
             .to_string();
+
     let node = Beside::like(
         &cluster.node_config("validator-1"),
         &home.join("validator.toml"),
@@ -55,6 +57,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
     let followers = occupy_follower_slots(cluster);
     let operator = User::operator(cluster);
     let load = Load::begin(cluster, 2);
+
     // One election follows another without a gap, so a ballot is never late.
     let settings = "--set gov.seats=4 --set gov.turnout_bps=1000 \
                     --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";
@@ -97,6 +100,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
             cluster.address("validator-3"),
         ),
     ];
+
     let members = candidates.map(|(name, key, address)| {
         let member = User::of_devnet(cluster, name);
         let file = cluster.path("statement");
@@ -119,7 +123,9 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
         member.sends(cluster, &["gov", "stand", &file]);
         member
     });
-    // All get the same votes, so they rank in the order in which they stood.
+
+    // All candidates get the same votes, so they rank in the order in which they stood for
+    // election.
     members[0].sends(
         cluster,
         &[
@@ -128,6 +134,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
         ]
         .concat(),
     );
+
     let column = |shown: &Value, field: &str| {
         let all = shown["contenders"].as_array().cloned().unwrap_or_default();
         let of = |member: &User| {
@@ -154,6 +161,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
                 == [false, false, true, true, true, true]
         },
     );
+
     drop(followers);
     assert_eq!(
         cluster.json(&["equity", "show"])["supply"],
@@ -161,7 +169,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
         "a fifth of the stake is burnt"
     );
 
-    // With a third old validator down, the chain continues only if both new ones vote.
+    // With a third old validator down, the chain continues only if both new validators vote.
     cluster.devnet("kill", "validator-3", &[]);
     let shop = User::new(cluster, "shop");
     let decision = cluster.path("admission");
@@ -173,6 +181,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
         cluster,
         &["gov", "propose", "--title", "Admit Cakes", &decision],
     );
+
     std::thread::scope(|scope| {
         members[2..5].iter().for_each(|member| {
             drop(scope.spawn(|| member.sends(cluster, &words("gov vote 1 yes"))))
@@ -192,6 +201,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
     let height = operator.sends(cluster, &["chain", "transfer", &shop.address, "1"])["height"]
         .as_u64()
         .unwrap();
+
     let mut config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
         .chain
@@ -208,6 +218,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
                 .unwrap(),
         );
     }
+
     let executed = blocks
         .iter()
         .flat_map(|block| &block.transactions)

@@ -82,6 +82,7 @@ impl<'a> On<'a> {
             "chain record --topic secrets {file} --key {}",
             User::operator(self.0).key
         ));
+
         let height = done["height"].as_u64().unwrap();
         self.wait("the block is archived", |status| {
             status["persisted_height"].as_u64() >= Some(height)
@@ -113,6 +114,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
     ));
     (1..=4).for_each(|number| cluster.devnet("stop", &format!("validator-{number}"), &[]));
     let channel = On::channel(&cluster);
+
     let genesis = cluster
         .folder()
         .join("channels/channel-1-genesis")
@@ -144,10 +146,12 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
     own.wait("the newcomer runs, and no member serves it", |status| {
         status["height"] == 0
     });
+
     channel.enact(&format!("chain council seats --add {dir}/ready"));
     own.wait("the newcomer votes", |status| {
         status["seat"].is_u64() && status["state"] == "active"
     });
+
     let leaver = KeyFile::load(
         &cluster
             .node_config("channel-1-validator-4")
@@ -167,6 +171,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
     own.wait("the epoch without the leaver begins", |status| {
         status["validators"] == 4
     });
+
     let (_, late) = own.record();
     assert_eq!(
         cluster.json(&words("channel ls"))[0]["members"]
@@ -175,6 +180,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
             .len(),
         4
     );
+
     wait_until("a segment has the last record", LONG, || {
         own.record();
         names(&cluster, &format!("{long}/segments/"))
@@ -195,6 +201,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
         BTreeSet::from_iter(ranges.iter().map(|name| name.first)).len(),
         segments.len()
     );
+
     let subject = format!("channel {}", verified["chain"].as_str().unwrap());
     let open = |name: &String| {
         Keyring::read(&stored(&cluster, &format!("{long}/{name}")), &subject)
@@ -208,6 +215,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
             .flatten()
             .map(|(_, secret)| secret),
     );
+
     let opens = |height| {
         let segment = ranges.iter().find(|name| name.last.0 >= height).unwrap();
         keys.open(&stored(&cluster, &format!("{long}/{segment}")))
@@ -218,6 +226,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
         [true, false],
         "the leaver reads only its own time"
     );
+
     let found = files_with(&cluster, CANARY);
     assert!(
         !found.is_empty()
@@ -231,6 +240,7 @@ fn a_channels_archive_is_sealed_and_follows_its_members() {
     wait_until("a snapshot is archived", LONG, || {
         !names(&cluster, &format!("{short}/snapshots/")).is_empty()
     });
+
     newcomer.kill().and_then(|()| newcomer.wait()).unwrap();
     (1..=4)
         .for_each(|number| cluster.devnet("kill", &format!("channel-1-validator-{number}"), &[]));
@@ -260,6 +270,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
             to.1, payee.address, payer.key
         ))
     };
+
     for chain in [&main, &side] {
         chain.run(&format!(
             "chain allowance grant {} --key {}",
@@ -267,6 +278,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
             User::operator(&cluster).key
         ));
     }
+
     let relayed = || {
         let done = main.run(&format!(
             "bridge relay --peer {} --key {}",
@@ -282,6 +294,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
             |all| all["peers"][0]["locked"] == units && all["open"][0].is_null(),
         )
     };
+
     gateway.sends(
         &cluster,
         &words(&format!(
@@ -289,6 +302,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
             alice.address
         )),
     );
+
     main.enact(&format!("bridge connect --peer {} --lock POINT", side.1));
     assert_says(
         &alice.fails(
@@ -300,6 +314,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
         ),
         "bridge connect",
     );
+
     side.enact(&format!(
         "bridge connect --peer {} --vouchers POINT",
         main.1
@@ -313,6 +328,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     wait_until("the main chain trusts the next epoch", LONG, || {
         relayed() == [0, 0] && cluster.json(&words("bridge ls"))["peers"][0]["epoch"] == 1
     });
+
     send(&side, &main, (&alice, &relay), "--amount 10");
     send(&main, &side, (&alice, &alice), "--amount 5 --ttl 1ms");
     assert_eq!(relayed(), [1, 1]);
@@ -327,7 +343,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     );
 
     std::fs::remove_dir_all(cluster.folder().join("accounts")).unwrap();
-    // No file of the channel keeps another devnet from starting in the same directory.
+    // The channel leaves no file that prevents another devnet from starting in the same directory.
     for command in [
         "down",
         "up --detach --metadata 1 --data 3 --validators 4 --channels 1",

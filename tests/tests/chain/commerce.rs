@@ -37,6 +37,7 @@ impl Scene {
             bob: User::sponsored(&cluster, "bob"),
             cluster,
         };
+
         this.cluster
             .run(&words("bucket create addresses --undelete 0s"));
         this.sends(
@@ -49,6 +50,7 @@ impl Scene {
         );
         this.cluster
             .run(&["mall", "import", &file, "--key", &this.shop.key]);
+
         this.sends(
             &this.shop,
             &format!(
@@ -91,6 +93,7 @@ impl Scene {
             .unwrap()
     }
 
+    /// Runs a command as `user`, which must succeed, and returns its JSON output.
     #[track_caller]
     pub(super) fn gets(&self, user: &User, command: &str) -> Value {
         let output = self.output(user, command);
@@ -109,6 +112,7 @@ impl Scene {
         assert_says(&String::from_utf8_lossy(&output.stderr), cause);
     }
 
+    /// Returns the texts that `message ls` lists, and asserts that each message is verified.
     pub(super) fn texts(&self, user: &User, options: &str) -> Value {
         let all = self.gets(user, format!("message ls {options}").trim());
         assert!(
@@ -117,6 +121,7 @@ impl Scene {
                 .iter()
                 .all(|letter| letter["is_verified"] == true)
         );
+
         all.as_array()
             .unwrap()
             .iter()
@@ -149,15 +154,18 @@ fn check_exports(scene: &Scene) {
     let [tables, whole, all, of_bob] =
         ["tables", "whole", "all", "of-bob"].map(|name| cluster.path(name));
     let export = |to: &str| format!("data export --shop TEA --dir {to}");
+
     // A file in place of a table's directory stops the export in the middle of a part.
     let obstacle = cluster.write("tables/orders", b"");
     scene.fails(shop, &export(&tables), "cannot write");
     std::fs::remove_file(obstacle).unwrap();
+
     scene.sends(shop, "order accept 2");
     scene.sends(shop, "order ship 2");
     scene.sends(&scene.alice, "order close 2");
     scene.gets(shop, &export(&tables));
     scene.gets(shop, &export(&whole));
+
     let signed = |table| {
         Vec::from_iter(
             scene
@@ -189,6 +197,7 @@ fn check_exports(scene: &Scene) {
             .count(),
         2
     );
+
     scene.fails(
         shop,
         &format!("{} --from 999999", export(&all)),
@@ -196,6 +205,7 @@ fn check_exports(scene: &Scene) {
     );
     cluster.write("whole/export.json", b"{");
     scene.fails(shop, &export(&whole), "corrupt");
+
     scene.fails(bob, &export(&cluster.path("stolen")), "role");
     scene.fails(shop, &format!("data export --all --dir {all}"), "role");
     scene.fails(
@@ -203,6 +213,7 @@ fn check_exports(scene: &Scene) {
         &format!("data export --account {} --dir {tables}", bob.address),
         "not_empty",
     );
+
     scene.gets(
         bob,
         &format!("data export --account {} --dir {of_bob}", bob.address),
@@ -216,11 +227,13 @@ fn check_exports(scene: &Scene) {
         seen.contains("18000") && !seen.contains(&scene.alice.address),
         "a referrer sees only its commission"
     );
+
     cluster.run(&["data", "export", "--all", "--dir", &all]);
     assert_eq!(
         (scene.rows("all/orders"), signed("all/transactions")),
         (scene.rows("whole/orders"), signed("whole/transactions"))
     );
+
     cluster.run(&words("bucket create lake"));
     let added = [0; 2].map(|_| {
         scene.gets(shop, "data export --shop TEA --bucket lake/tea")["rows"]["orders"].clone()
@@ -239,6 +252,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         bob,
         ..
     } = scene;
+
     enact(
         cluster,
         &words("growth start --community 100 --marketing 100 --price 0.25"),
@@ -247,6 +261,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         &User::operator(cluster),
         "growth fund marketing --amount 100",
     );
+
     for command in [
         "mall policy location 门店",
         "mall policy delivery Post --fee 3 --location 门店",
@@ -254,7 +269,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         "mall sale MUG=10 --to 2099-01-01+08:00",
         "mall service CLASS",
         "mall coupon set SPRING --discount 10% --to 2099-01-01 --per-buyer 1",
-        // These two keep the terms that they omit.
+        // These two commands leave the terms that they omit unchanged.
         "mall coupon set spring --to 2099-02-02",
         "mall policy delivery Post --default",
     ] {
@@ -264,6 +279,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         shop,
         &format!("data export --shop TEA --dir {}", cluster.path("tables")),
     );
+
     scene.fails(
         shop,
         "mall sale MUG=9 --from 2099-03-03 --to 2099-03-04",
@@ -274,11 +290,13 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         "mall policy location 门店 --remove",
         "needs the location",
     );
+
     let invitation = scene.gets(bob, &format!("growth invite {}", bob.address));
     scene.sends(
         alice,
         &format!("growth accept {}", invitation["link"].as_str().unwrap()),
     );
+
     scene.fails(
         alice,
         "order place TEA MUG --coupon WINTER",
@@ -289,6 +307,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     scene.fails(alice, "order place TEA MUG --coupon SPRING", "coupon_used");
     scene.sends(alice, "order place TEA CLASS");
     scene.fails(shop, "order address 2", "needs no address");
+
     for (user, step) in [
         (shop, "accept 1"),
         (shop, "ship 1"),
@@ -308,17 +327,20 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         ],
         ["300000", "90000", "30000"]
     );
+
     let rows = &scene.gets(shop, "mall sales TEA --by product")["rows"];
     assert_eq!(
         [&rows[0]["sales"], &rows[1]["sales"], &rows[1]["refunds"]],
         ["30000", "270000", "90000"]
     );
+
     let earned = scene.gets(bob, &format!("growth account {}", bob.address));
     assert_eq!(
         earned["statements"][0]["lines"][0],
         json!({ "heading": "commissions", "count": 1, "units": "18000" })
     );
     scene.sends(bob, "growth claim");
+
     assert_eq!(
         scene.gets(shop, "mall inventory ls TEA MUG")[1]["stock"]["available"],
         2
@@ -337,6 +359,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     );
     assert_eq!(scene.gets(shop, "data segments TEA")[0]["spent"], "210000");
     assert_eq!(scene.gets(shop, "data funnel TEA")["placed"], 2);
+
     scene.sends(
         shop,
         &format!(
@@ -348,8 +371,10 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         scene.gets(shop, "data alerts TEA")[0]["kind"],
         "award_to_self"
     );
+
     scene.sends(shop, &format!("mall customer block {}", alice.address));
     scene.fails(alice, "order place TEA MUG", "buyer_blocked");
+
     let [of_shop, of_buyer] = [shop, alice].map(|user| signed_in(cluster, user));
     for (command, page) in [
         ("mall coupon ls", "selling"),
@@ -363,16 +388,19 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         assert!(of_shop.json(&path).is_object());
         assert_says(&of_buyer.request(&format!("GET {path}"), "").0, " 403 ");
     }
+
     check_exports(scene);
 }
 
-/// Sends more than the quota to one recipient at once, and then repeats what was stored.
+/// Sends more messages than the quota allows to one recipient concurrently, and then resends stored
+/// messages.
 fn check_quota(scene: &Scene, arbiter: &User) {
     let service = scene.url.parse().unwrap();
     let key = KeyFile::load(scene.bob.key.as_ref()).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let chain = client(&scene.cluster);
         let mailbox = Mailbox::new(&service, &chain, &key);
+
         let mut stored = Vec::new();
         for _ in 0..7 {
             let send = async |_| {
@@ -400,9 +428,11 @@ fn check_quota(scene: &Scene, arbiter: &User) {
             "{}",
             stored.len()
         );
+
         scene.cluster.devnet("kill", "explorer-1", &[]);
         scene.cluster.devnet("start", "explorer-1", &[]);
         mailbox.send(&stored[0]).await.unwrap();
+
         let count = || scene.texts(arbiter, "--limit 99").as_array().unwrap().len();
         let name = format!(
             "{:016x}-{}",
@@ -415,13 +445,15 @@ fn check_quota(scene: &Scene, arbiter: &User) {
         ]);
         // The first page now has room for only one of the two disclosures of a message.
         assert_eq!(count(), stored.len() + 1);
+
         // A retry writes the missing copy, although the quota is used up.
         mailbox.send(&stored[1]).await.unwrap();
         assert_eq!(count(), stored.len() + 2);
     });
 }
 
-/// Lets a message fail after each number of its copies.
+/// Limits the mailbox bucket so that sending fails with room for 3, 2, 1 and 0 of a message's
+/// copies, and checks that health reports the full bucket.
 fn check_full_bucket(scene: &Scene) {
     let Scene {
         cluster,
@@ -435,6 +467,7 @@ fn check_full_bucket(scene: &Scene) {
         String::from_utf8_lossy(&health.stdout).contains("MAILBOX_FAILING")
     };
     assert!(!is_reported());
+
     for room in (0..4).rev() {
         let stored = scene.gets(shop, "ls mailbox").as_array().unwrap().len();
         cluster.run(&words(&format!(
@@ -444,6 +477,7 @@ fn check_full_bucket(scene: &Scene) {
         scene.fails(alice, "message send --order 1 lost", "bad_config");
         assert_ne!(scene.texts(alice, "--order 1")[0], "lost");
     }
+
     cluster.run(&words("bucket set mailbox --max-bytes 1K"));
     scene.sends(
         alice,
@@ -476,6 +510,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     let till = &User::new(cluster, "till");
     let [to_alice, to_bob] =
         [alice, bob].map(|user| format!("message send --to {} {MARK}", user.address));
+
     scene.fails(shop, &to_bob, "no_reader_key");
     scene.sends(shop, "message register");
     scene.fails(bob, "message send --to TEA hello", "not_registered");
@@ -483,6 +518,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         .into_iter()
         .for_each(|user| scene.sends(user, "message register"));
     scene.fails(shop, &to_bob, "not_accepted");
+
     scene.gets(bob, "message follow TEA");
     scene.gets(shop, &to_bob);
     assert_eq!(
@@ -492,6 +528,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         ],
         [json!([MARK]), json!([bob.id()])]
     );
+
     scene.gets(bob, "message block TEA");
     scene.fails(shop, &to_bob, "not_accepted");
 
@@ -504,6 +541,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     );
     scene.gets(shop, &to_alice);
     scene.gets(alice, &format!("message send --order 1 {MARK}"));
+
     scene.sends(
         shop,
         &format!(
@@ -524,6 +562,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         scene.texts(till, &format!("--order 1 --address-secret {secret}")),
         thread
     );
+
     scene.fails(
         till,
         &format!("message ls --merchant TEA --with {}", alice.address),
@@ -538,6 +577,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     let disclose = format!("message disclose 1 --arbiter {}", arbiter.address);
     scene.fails(alice, &disclose, "not_disputed");
     scene.fails(arbiter, &to_alice, "not_accepted");
+
     for (user, step) in [
         (shop, "accept 1"),
         (shop, "ship 1"),
@@ -546,23 +586,28 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         scene.sends(user, &format!("order {step}"));
     }
     assert_eq!(scene.texts(arbiter, "--order 1"), json!([]));
+
     [alice, shop]
         .into_iter()
         .for_each(|party| drop(scene.gets(party, &disclose)));
     assert_eq!(scene.texts(arbiter, "--order 1"), thread);
+
     // The operator's token reads the order, so it is the service that rejects another buyer's key.
     scene.fails(
         bob,
         &format!("order forget 1 --config {}", cluster.config()),
         "no order with this number",
     );
+
     assert_eq!(wmall_tests::canary::files_with(cluster, MARK), [""; 0]);
     assert!(
         !wmall_tests::canary::files_with(cluster, "sent_ms").is_empty(),
         "the search covers the envelopes"
     );
+
     scene.gets(alice, "order forget 1");
     scene.fails(shop, "order address 1", "deleted");
+
     check_quota(scene, arbiter);
     scene.gets(arbiter, &to_alice);
     check_full_bucket(scene);
@@ -580,6 +625,7 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
         scene.gets(bob, "message contacts")["blocked"],
         json!([shop.id()])
     );
+
     cluster.run(&words("bucket lifecycle rm mailbox messages"));
     scene.fails(shop, &to_alice, "does not expire messages");
 }

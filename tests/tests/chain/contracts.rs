@@ -10,6 +10,7 @@ fn a_stamp_card_costs_the_same_work_after_a_restart() {
     let shop = User::of_devnet(cluster, "merchant-1");
     let alice = User::new(cluster, "alice");
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+
     let code = wmall_tests::repository().join("client/contracts/build/stamp-card.wasm");
     let deployed = shop.sends(
         cluster,
@@ -25,6 +26,7 @@ fn a_stamp_card_costs_the_same_work_after_a_restart() {
         ],
     );
     assert_eq!(deployed["contract"], 1);
+
     let account = cluster.json(&words("contract show 1"))["address"]
         .as_str()
         .unwrap()
@@ -37,6 +39,7 @@ fn a_stamp_card_costs_the_same_work_after_a_restart() {
         &shop,
         &format!("chain transfer {} --asset POINT --amount 10", alice.address),
     );
+
     assert_says(
         &alice.fails(cluster, &words("contract call 1 buy --pay 4")),
         "too small for a stamp",
@@ -67,6 +70,7 @@ fn a_stamp_card_costs_the_same_work_after_a_restart() {
     }
     wait_for(cluster, "all are back", is_active);
     assert_eq!(events(), before);
+
     enact(cluster, &words("contract disable 1"));
     assert_says(
         &alice.fails(cluster, &words("contract call 1 stamps")),

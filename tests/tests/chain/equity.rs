@@ -33,6 +33,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
             wmall_chain_runtime::wmall::treasury().address()
         ),
     );
+
     enact(cluster, &words("equity budget --trade 0 --storage 2.50"));
     enact(cluster, &["equity", "attestors", &operator.address]);
     sends(&tea, &format!("chain allowance grant {}", host.address));
@@ -44,6 +45,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
             cluster.node_config("data-1").display()
         ),
     );
+
     // With `=`, the command gets the node operator's configuration, which can sample the store.
     let attest = format!(
         "node attest --key={} --state {}",
@@ -62,6 +64,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     awaits("market book WMALL", &|book| {
         book["auctions"][0]["price"] == "50000000"
     });
+
     let rest = cluster.json(&["market", "orders", &tea.address]);
     assert_eq!(rest[0]["terms"]["units"], "200000000");
     sends(
@@ -79,6 +82,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
         &host.fails(cluster, &["chain", "draft", "sign", &swap]),
         "does not sign",
     );
+
     cluster.run(&["chain", "draft", "sign", "--key", &alice.key, &swap]);
     wait_for_receipt(cluster, &cluster.json(&["chain", "submit", &swap]));
     let wmall = cluster.json(&["equity", "show"])["asset"].as_u64().unwrap();

@@ -13,6 +13,7 @@ use super::*;
 const ETHERS: &str = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
 const MILLION: u128 = 1_000_000;
 
+/// A devnet and an anvil EVM node.
 struct Both {
     cluster: Cluster,
     url: String,
@@ -63,10 +64,12 @@ impl Both {
             .unwrap()
     }
 
+    /// Mines enough EVM blocks to make the current block final.
     fn finalize(&self) {
         self.rpc("anvil_mine", json!([17]));
     }
 
+    /// Replaces the last EVM block with an empty block.
     fn reorganise(&self) {
         self.rpc("anvil_reorg", json!([1, []]));
     }
@@ -84,7 +87,7 @@ impl Both {
             .json(&words(&format!("evm {command} --rpc {}", self.url)))
     }
 
-    /// Returns the address of a new key, once it has ether.
+    /// Funds a new key with ether, and returns its address.
     fn funded(&self, identity: &Value) -> String {
         self.rpc(
             "anvil_setBalance",
@@ -97,6 +100,7 @@ impl Both {
     fn init(&self, role: &str, name: &str, settings: &str) -> String {
         let directory = self.cluster.path(name);
         let identity = self.evm(&format!("{role} init --dir {directory}"));
+
         let client = self
             .cluster
             .signer_config(&["--key", &format!("{directory}/account.key")]);
@@ -122,8 +126,10 @@ impl Both {
         assert!(self.spawn(name, command).0.wait().unwrap().success());
     }
 
+    /// Returns `evm status`, and asserts that the ledger's bridge totals cover the token's supply.
     fn status(&self) -> Value {
         let status = self.evm("status");
+
         let units = |value: &Value| {
             value
                 .as_str()
@@ -165,6 +171,7 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     let alice = User::new(cluster, "alice");
     let key = cluster.path("own.evm");
     let own = both.funded(&cluster.json(&["evm", "key", "new", &key]));
+
     let signers = ["liar", "a", "b", "c", "d"]
         .map(|name| both.init("signer", name, &format!("relay = {}", name == "d")));
     let terms =
@@ -178,6 +185,7 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
         )),
     );
     both.finalize();
+
     let [_a, _b, killed] = ["a", "b", "c"].map(|name| both.spawn(name, "signer run"));
     both.until("the bridge opens", |status| {
         status["bridge"]["mandate"]["number"] == 1
@@ -192,6 +200,7 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     let send = |options: &str| shop.sends(cluster, &words(&format!("evm send {ETHERS} {options}")));
     let sent = send("--amount 100 --reference first");
     assert_eq!(send("--amount 100 --reference first")["id"], sent["id"]);
+
     let transfer = serde_json::from_value(sent["id"].clone()).unwrap();
     let lies = Act::Attest(vec![
         Attestation::Approve {
@@ -215,12 +224,15 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
         .unwrap();
     let relay = || both.evm(&format!("relay --evm-key {key}"))["sent"].clone();
     assert_eq!(relay(), 0);
+
     let _c = both.spawn("c", "signer run");
     both.until("a quorum signs", |_| relay() == 1);
     both.until_state(&sent, "awaits_finality");
+
     both.reorganise();
     assert_eq!(both.balance(&token, ETHERS), 0);
     both.until("it is minted again", |_| relay() == 1);
+
     script(
         "ethers.mjs",
         &[&both.url, &token, "transfer", &own, "60000000"],
@@ -239,6 +251,7 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     let late = send("--amount 7 --ttl 20m");
     both.until_state(&late, "awaits_relay");
     assert_eq!(both.status()["bridge"]["next_burn"], 0);
+
     both.reorganise();
     both.rpc("evm_increaseTime", json!([1800]));
     let burnt = burn(30);
@@ -255,6 +268,7 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
         &shop.fails(cluster, &words(&format!("evm send {own} --amount 1"))),
         "paused",
     );
+
     let _d = both.spawn("d", "signer run");
     both.until("the token has the new committee", |status| {
         status["token"]["committee"] == 2
@@ -263,6 +277,7 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     both.until("the ledger has it", |status| {
         status["bridge"]["mandate"]["number"] == 2
     });
+
     ["a", "b", "d"]
         .iter()
         .for_each(|name| both.operate(name, "resume"));
@@ -271,6 +286,7 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     both.until("all is settled", |status| {
         status["bridge"]["pending"] == "0" && status["problems"] == json!([])
     });
+
     let cover = format!("evm cover --amount 1 --rpc {}", both.url);
     assert_says(
         &shop.fails(cluster, &words(&cover)),
@@ -299,6 +315,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     let alice = User::new(cluster, "alice");
     let key = cluster.path("own.evm");
     let own = both.funded(&cluster.json(&["evm", "key", "new", &key]));
+
     let coin = script("ethers.mjs", &[&both.url]);
     let [payee, blocked] = [1, 2].map(|digit| format!("0x{digit:1<40}"));
     script(
@@ -315,6 +332,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         "ethers.mjs",
         &[&both.url, &coin, "setBlocked", &blocked, "true"],
     );
+
     // No other test listens on this address.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     let ops = format!("127.{}.{middle}.{low}:7790", high + 100);
@@ -326,6 +344,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
             identity.split(':').next().unwrap()
         )),
     );
+
     let _deploying = both.spawn(
         "coins",
         &format!(
@@ -336,6 +355,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         both.finalize();
         status["terms"][0]["price"] == "0.14"
     });
+
     let daemon = both.spawn("coins", "gateway run");
     let deposit = |amount| {
         both.evm(&format!(
@@ -347,6 +367,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     both.until("the daemon reports", |status| {
         status["problems"] == json!([])
     });
+
     both.reorganise();
     deposit(100);
     both.finalize();
@@ -378,6 +399,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     both.until_state(&withdraw(&blocked, 5), "refunded");
     let backup = std::fs::read(cluster.path("coins/queue.json")).unwrap();
     both.until_state(&withdraw(&payee, 10), "awaits_finality");
+
     both.rpc("evm_setAutomine", json!([false]));
     let stuck = withdraw(&payee, 20);
     let mut versions = BTreeSet::new();
@@ -389,13 +411,16 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         })
     };
     until_replaced(2);
+
     drop(daemon);
     cluster.write("coins/queue.json", &backup);
     let daemon = both.spawn("coins", "gateway run");
     until_replaced(4);
+
     drop(daemon);
     both.rpc("anvil_mine", json!([1]));
     assert_eq!(both.balance(&coin, &payee), 30 * PRICE);
+
     both.reorganise();
     both.rpc("anvil_dropAllTransactions", json!([]));
     both.rpc("evm_setAutomine", json!([true]));
@@ -424,6 +449,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         json!([{ "from": ETHERS, "to": vault, "data": pay }]),
     );
     deposit(50);
+
     let until_reported = |parts: &[&str]| {
         both.until(parts[0], |_| {
             let url = format!("http://{ops}/healthz");
@@ -438,6 +464,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
         })
     };
     until_reported(&["lacks 1 of", "worth less"]);
+
     drop(daemon);
     let settings = std::fs::read_to_string(cluster.path("coins/evm.toml")).unwrap();
     cluster.write(
@@ -446,6 +473,7 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     );
     let _daemon = both.spawn("coins", "gateway run");
     until_reported(&["worth less"]);
+
     both.finalize();
     withdraw(&payee, 3);
     until_reported(&["set it to 0"]);

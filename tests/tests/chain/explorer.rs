@@ -38,6 +38,7 @@ async fn scene(cluster: &Cluster) -> Scene {
             till.address
         )),
     );
+
     let award = |(user, units): (&User, u64)| Entry {
         reference: format!("sale-{units}"),
         change: Change::Award {
@@ -56,6 +57,7 @@ async fn scene(cluster: &Cluster) -> Scene {
         .receipt
         .id
         .into();
+
     alice.sends(cluster, &words("exchange convert TEA NOODLE --points 500"));
     let paid = alice.sends(
         cluster,
@@ -67,6 +69,7 @@ async fn scene(cluster: &Cluster) -> Scene {
     wait_for(cluster, "the payment is final everywhere", |status| {
         status["final_height"].as_u64() >= paid["height"].as_u64()
     });
+
     Scene {
         shop,
         till,
@@ -103,6 +106,7 @@ fn check_figures(
     });
     assert_eq!(running("asset=TEA&direction=in"), ["900"]);
     assert!(running("to=2001-01-01").is_empty());
+
     let history = browser.json(&account).to_string();
     assert_says(&history, "Converted 500 TEA to 125 NOODLE");
     assert!(
@@ -113,6 +117,7 @@ fn check_figures(
         .concat()
         .contains("777 TEA")
     );
+
     let csv = String::from_utf8(browser.file(&format!("{account}/history.csv?asset=TEA"))).unwrap();
     assert_says(&csv, "TEA,-25,375,'==1+1,'@lunch\r\n");
     assert_says(
@@ -135,13 +140,15 @@ fn check_figures(
                 .to_lowercase(),
             fact,
         );
+
         let middle = file.len() / 2;
         file[middle] ^= 1;
         assert!(verify_proof_file(&file, chain.genesis()).is_err(), "{path}");
     }
 }
 
-/// Validator 4 gets TLS and tokens. Each role must get exactly the calls that its letter is listed for.
+/// Enables TLS and tokens on validator 4, and checks which calls each role may make. Each role has
+/// a letter, and each call lists the letters of the roles that are allowed.
 async fn check_tokens(cluster: &Cluster, scene: &Scene) {
     let Scene {
         shop,
@@ -151,6 +158,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
         batch,
         payment,
     } = scene;
+
     let home = cluster
         .node_config("validator-4")
         .parent()
@@ -161,6 +169,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
         remote = let_in(cluster, &home, raw);
         wmall_tests::section(raw, "rpc").insert("index_blocks".into(), 10_000.into());
     });
+
     let roles = [
         ('v', "visitor".to_string()),
         ('a', format!("holder --account {}", alice.address)),
@@ -180,6 +189,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
             .chain
             .unwrap();
         let chain = ChainClient::new(&config, LONG).unwrap();
+
         let started = std::time::Instant::now();
         let rpc = loop {
             match chain.any().await {
@@ -188,6 +198,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         };
+
         let own = Hex::from(alice.id());
         let draft = Unsigned::new(
             &chain.genesis().id(),
@@ -200,6 +211,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
             &KeyFile::load(alice.key.as_ref()).unwrap().sign(draft),
         ));
         let activity = |feed| rpc.activity(feed, ActivityFilter::default(), 100);
+
         for (name, allowed, result) in [
             ("block", "vabhsx", rpc.block(Some(1)).await.err()),
             (
@@ -266,6 +278,7 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
             );
             result.inspect(|why| assert_says(why, "role"));
         }
+
         if letter == 'b' {
             let page = rpc
                 .history(Subject::Account(bob.id().into()), PlaceView::default(), 9)
@@ -300,6 +313,7 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
             assert_says(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
         }
     }
+
     let auditor = signed_in(cluster, &User::operator(cluster));
     let holders = auditor.json("/assets/TEA/holders");
     assert_eq!(
@@ -308,11 +322,13 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
     );
     assert_says(&auditor.json("/")["transactions"][0].to_string(), "25 TEA");
     assert_eq!(visitor.json("/")["transactions"][0]["summary"], Value::Null);
+
     let call = json!({ "id": 1, "method": "chain_account", "params": [scene.alice.address] });
     assert_says(
         &String::from_utf8(visitor.request("POST /app/rpc/0", &call.to_string()).1).unwrap(),
         "role may not",
     );
+
     cluster.devnet("kill", "validator-1", &[]);
     assert_eq!(visitor.json("/assets/TEA")["supply"]["amount"], "1177");
 }
@@ -324,11 +340,13 @@ fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
     let operator = User::operator(cluster);
     let payee = User::new(cluster, "payee");
     let paid = operator.sends(cluster, &["chain", "transfer", &payee.address, "7"]);
+
     let browser = signed_in(cluster, &payee);
     let block = format!("/blocks/{}", paid["height"]);
     wait_until("the block is archived", LONG, || {
         browser.json(&block)["disks"][0]["node"] == "data-1"
     });
+
     let page = browser.json(&block);
     assert_eq!(
         page["redundancy"], "warning",
@@ -355,6 +373,7 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
         "20s",
         "--production",
     ]);
+
     // The merchant disputes a statement, whose window must not end meanwhile.
     decide(
         cluster,
@@ -364,7 +383,9 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
     wait_for(cluster, "the parameter is in force", |status| {
         status["epoch"] == 1
     });
-    // That also postpones the statements' fees, so the dividends come from a spread, which is paid immediately.
+
+    // The longer window also postpones the statements' fees, so the dividends come from a spread,
+    // which is paid immediately.
     let noodle = User::of_devnet(cluster, "merchant-2");
     for command in [
         "exchange mode spread",
@@ -373,6 +394,7 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
     ] {
         noodle.sends(cluster, &words(command));
     }
+
     // The council gets a second key, so that its decisions need two signatures.
     let chain = client(cluster);
     let operator = KeyFile::load(User::operator(cluster).key.as_ref()).unwrap();
@@ -382,6 +404,7 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
         .unwrap();
     let mut keys = vec![operator.public(), second.public()];
     keys.sort();
+
     let mut decision = chain
         .draft(wmall_chain_runtime::keys::SetKeys { keys, threshold: 2 }.body())
         .await
@@ -407,6 +430,7 @@ fn a_console_and_a_phone_use_promotions_and_messages() {
     in_browser(&super::commerce::Scene::new().cluster, "commerce");
 }
 
+/// Runs a script of `tests/browser/` against the cluster, and asserts that it succeeds.
 pub(crate) fn in_browser(cluster: &Cluster, script: &str) {
     let output = std::process::Command::new("node")
         .arg(wmall_tests::repository().join(format!("tests/browser/{script}.mjs")))

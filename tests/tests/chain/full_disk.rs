@@ -26,6 +26,7 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
     let mut victim = Beside::run(config);
     let key = cluster.folder().join("accounts/operator.key");
     wait_for(cluster, "it starts on that disk", is_active);
+
     for seed in 0.. {
         if victim.has_ended() {
             break;
@@ -40,6 +41,7 @@ fn run_out_of_room(cluster: &Cluster, config: &Path, filler: &Path) {
             &file,
         ]);
     }
+
     assert!(
         victim.code() == 1 && victim.log().contains("cannot write to the `b"),
         "{}",
@@ -59,11 +61,13 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     if !is_root() {
         return;
     }
+
     let cluster = up();
     let disk = LoopDisk::new(1000);
     let victim = VALIDATORS[3];
     let home = home(&cluster, victim);
     let data = disk.path().join("data");
+
     cluster.devnet("stop", victim, &[]);
     copy(&home.join("data"), &data);
     let config = home.join("validator.toml");
@@ -71,6 +75,7 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     std::fs::write(&config, format!("data_dir = '{}'\n{text}", data.display())).unwrap();
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it is back", is_active);
+
     // Leave enough space for the first batch and block segments, and for votes.
     let filler = disk.path().join("filler");
     fill(&filler, 320 << 20);
@@ -94,11 +99,13 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     }
     .body();
     let key = KeyFile::generate().unwrap();
+
     let refused = runtime
         .block_on(client.act(&key, body.clone()))
         .unwrap_err()
         .to_string();
     assert!(refused.contains("disk is nearly full"), "{refused}");
+
     // With another validator down, the chain continues only if this one votes.
     cluster.devnet("kill", VALIDATORS[0], &[]);
     let load = Load::begin(&cluster, 2);
@@ -111,8 +118,10 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
     wait_until("it goes on", LONG, || height(3) > before + 20);
     cluster.devnet("start", VALIDATORS[0], &[]);
     let (_, acknowledged) = load.end();
+
     cluster.devnet("stop", victim, &[]);
     run_out_of_room(&cluster, &home.join("validator.toml"), &filler);
+
     std::fs::remove_file(filler).unwrap();
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it is back with room", is_active);
@@ -125,6 +134,7 @@ fn a_validator_votes_on_with_a_full_disk_and_then_stops_alone() {
             .code,
         0
     );
+
     assert_one_chain(&cluster, &acknowledged);
     cluster.devnet("stop", victim, &[]);
 }

@@ -1,4 +1,4 @@
-//! Incidents in which two features meet, on real nodes and through the command line.
+//! Tests incidents that involve several features, on real nodes and through the command line.
 
 use wmall_chain_api::{Bytes, TransactionState};
 use wmall_ledger::{Unsigned, encode};
@@ -46,6 +46,7 @@ fn follower_relays_again_what_validators_have_lost() {
     VALIDATORS[2..]
         .iter()
         .for_each(|validator| cluster.devnet("stop", validator, &[]));
+
     let chain = client(cluster);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let rpc = runtime.block_on(chain.dial(&address)).unwrap();
@@ -74,6 +75,7 @@ fn follower_relays_again_what_validators_have_lost() {
             runtime.block_on(rpc.status()).unwrap().pool == 0
         });
     }
+
     let waiting = |v: &Value| v["pool"].as_u64().unwrap_or(0);
     let status = cluster.json_any(&["chain", "status"]);
     assert!(
@@ -94,16 +96,18 @@ fn follower_relays_again_what_validators_have_lost() {
         .iter()
         .for_each(|validator| cluster.devnet("start", validator, &[]));
     wait_for(cluster, "the chain goes on", is_active);
+
     cluster.observe(|observer| ids.iter().for_each(|id| observer.watch_transaction(*id)));
     for id in ids {
         wait_until("it executes", LONG, || {
             runtime.block_on(rpc.lookup(id)).unwrap().state == TransactionState::Final
         });
     }
-    // The chain had no final block to verify before these.
+    // Until these transactions executed, the observer had no final block to verify.
     assert!(cluster.finish_observing() > 0);
 
-    // The state database of a peer that is ahead is a cache like any other.
+    // The state database is only a cache, so a validator can start with a copy from a peer that is
+    // ahead.
     let operator = User::operator(cluster);
     let pay = || operator.sends(cluster, &["chain", "transfer", &"7".repeat(64), "1"]);
     cluster.devnet("stop", VALIDATORS[3], &[]);
@@ -112,6 +116,7 @@ fn follower_relays_again_what_validators_have_lost() {
     let [from, to] = [2, 3].map(|at| home(cluster, VALIDATORS[at]).join("data/state"));
     std::fs::remove_dir_all(&to).unwrap();
     copy(&from, &to);
+
     VALIDATORS[2..]
         .iter()
         .for_each(|validator| cluster.devnet("start", validator, &[]));
@@ -126,6 +131,7 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
     let thief = User::sponsored(cluster, "thief");
     let epoch = cluster.json(&["chain", "seats"])["epoch"].as_u64();
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+
     decide(cluster, &words("parameters --set recovery.delay_s=1"));
     decide(cluster, &["seats"]);
     wait_for(cluster, "the next epoch", |v| v["epoch"].as_u64() > epoch);
@@ -156,6 +162,7 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
             thief.address
         ),
     );
+
     enact(cluster, &words("member suspend TEA"));
     gateway.fails(cluster, &words("reserve pay 1"));
     thief.fails(
@@ -202,6 +209,7 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
         .zip(open["ids"].as_array().unwrap());
     let outgoing = Vec::from_iter(all.filter(|(position, _)| position["is_outgoing"] == true));
     assert_eq!(outgoing.len(), 2, "{open}");
+
     for (_, id) in outgoing {
         sends(&shop, &format!("chain close {}", id.as_str().unwrap()));
     }
@@ -230,7 +238,7 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
         "\"8\": the card has already moved",
     );
 
-    // Neither can the receipt of a card that the new secret has opened.
+    // The receipt of a card that was opened under the new secret cannot move it either.
     sends(
         &shop,
         &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),
@@ -238,7 +246,8 @@ fn recovered_merchant_undoes_what_its_stolen_key_left_open() {
     cluster.write("numbers", b"8,later\n");
     assert_says(&cluster.fails(&words(&rotate)).stderr, "an older receipt");
 
-    // Nobody leaves with what it owes, and the books say when backing is out of reach.
+    // A member with open positions cannot leave, and the reserve reports a suspended gateway's
+    // backing as out of reach.
     assert_says(
         &gateway.fails(cluster, &words("member leave")),
         "wmall chain positions",

@@ -44,6 +44,7 @@ fn purchases(lines: &Path) -> Vec<Purchase> {
         if customer.is_empty() || quantity * price == 0 {
             continue;
         }
+
         let buyer = AccountId(format!("{customer:32}").as_bytes().try_into().unwrap());
         let purchase = all.entry((buyer, invoice)).or_insert_with(|| Purchase {
             buyer,
@@ -67,9 +68,11 @@ fn real_segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers
     let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
         return;
     };
+
     let lines = invoices.with_file_name("lines.csv.gz");
     let all = purchases(&lines);
     let now_ms = at_ms("2011-12-10 00:00:00");
+
     let mut found = BTreeSet::new();
     for CustomerScore {
         account,
@@ -98,6 +101,7 @@ fn real_segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers
                 .map(|(later, count)| format!("{} {later} {count}", cohort.month)),
         );
     }
+
     let view = format!(
         "CREATE VIEW lines AS FROM read_csv('{}', sample_size = -1);\n",
         lines.display()
@@ -127,6 +131,7 @@ fn real_segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers
         )
     };
     let best = ["2010-12-01 00:00:00", "2011-10-01 00:00:00"].map(best_since);
+
     let learnt = BoughtTogether::new(earlier).lists(6);
     let mut hits = [0; 3];
     let mut cases = 0;
@@ -151,6 +156,7 @@ fn real_segments_and_cohorts_equal_duckdbs_and_recommendations_beat_best_sellers
             }
         }
     }
+
     println!(
         "{} equal rows; of {cases} lines, hits of the model and of the best sellers overall and in October: {hits:?}",
         found.len()

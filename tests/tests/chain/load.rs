@@ -27,6 +27,7 @@ async fn write_until(
         }
         .body()
     };
+
     for n in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
         // Use a new sender each time, because a block skips a transaction whose nonce is already used.
         if least == Stage::Ordered
@@ -35,6 +36,7 @@ async fn write_until(
         {
             done.insert(transaction.unsigned.id().into());
         }
+
         if let Ok(proof) = client.act(&key, body(n)).await {
             assert_eq!(proof.receipt.code, 0);
             assert!(
@@ -43,6 +45,7 @@ async fn write_until(
             );
         }
     }
+
     if least == Stage::Ordered {
         // Once this transaction is final, so is everything ordered before it.
         client
@@ -58,8 +61,8 @@ impl Load {
         Self::from_stage(cluster, writers, Stage::Final)
     }
 
-    /// Starts writers that treat stage `least` as an acknowledgement. Other transactions may or may not
-    /// execute.
+    /// Starts writers that count a transaction as acknowledged once it reaches `ack_stage`. Other
+    /// transactions may or may not execute.
     pub(super) fn from_stage(cluster: &Cluster, writers: usize, least: Stage) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let write = |_| {
@@ -69,6 +72,7 @@ impl Load {
             if wmall_devnet::Layout::new(&cluster.folder()).is_production() {
                 super::assets::decide(cluster, &["permit", &key.account().address()]);
             }
+
             std::thread::spawn(move || {
                 let runtime = tokio::runtime::Builder::new_current_thread()
                     .enable_all()
@@ -77,6 +81,7 @@ impl Load {
                 runtime.block_on(write_until(&stop, &client, key, least))
             })
         };
+
         Self {
             writers: (0..writers).map(write).collect(),
             stop,

@@ -26,6 +26,7 @@ fn open_shop(cluster: &Cluster, shop: &User) {
         &shop.fails(cluster, &words("mall open --address-bucket addresses")),
         "--undelete 0s",
     );
+
     for bucket in ["addresses", "products"] {
         cluster.run(&["bucket", "create", bucket]);
     }
@@ -42,11 +43,13 @@ fn open_shop(cluster: &Cluster, shop: &User) {
         &shop.key,
     ];
     assert_says(&cluster.fails(&import).stderr, "has no shop");
+
     shop.sends(
         cluster,
         &words("mall open --address-bucket addresses --referral 5 --earn 2"),
     );
     assert_says(&cluster.fails(&import).stderr, "--bucket");
+
     for changed in [2, 0] {
         let imported = cluster.json(&[&import[..], &["--bucket", "products"]].concat());
         assert_eq!(
@@ -73,6 +76,7 @@ fn forget_as_writer(cluster: &Cluster) {
             .parse::<toml::Table>()
             .unwrap()
     };
+
     let file = cluster.user("client", "buyer", &["addresses:write"]);
     let mut config = read(file.as_ref());
     let mut chain = read(&cluster.folder().join("client.toml"))["chain"].clone();
@@ -86,6 +90,7 @@ fn forget_as_writer(cluster: &Cluster) {
     chain["access"]["token"] = cluster.path("net/rpc/auditor.token").into();
     config.insert("chain".into(), chain);
     std::fs::write(&file, config.to_string()).unwrap();
+
     let output = wmall_tests::wmall(&["--config", &file, "order", "forget", "1"]);
     assert_says(&String::from_utf8_lossy(&output.stderr), "is deleted");
 }
@@ -96,6 +101,7 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
         visitor.json("/mall?words=teas")["products"][0]["rating"]["stars"] == 4
     });
     assert_eq!(visitor.file("/mall/products/2/images/0"), GIF);
+
     let console = format!("/shops/{}", shop.address);
     let [of_shop, of_buyer, of_referrer] =
         [shop, alice, referrer].map(|user| signed_in(cluster, user));
@@ -103,6 +109,7 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
         [&of_shop, &of_buyer].map(|party| party.json("/orders/1")["state"].clone()),
         ["closed"; 2]
     );
+
     for stranger in [&visitor, &of_referrer] {
         for path in [
             "/orders/1".into(),
@@ -113,6 +120,7 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
             assert_says(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
         }
     }
+
     let history = of_referrer
         .json(&format!("/accounts/{}", referrer.address))
         .to_string();
@@ -120,6 +128,7 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
         history.contains("0.45 POINT") && !history.contains(&alice.address[..10]),
         "{history}"
     );
+
     let csv = String::from_utf8(of_shop.file(&format!("{console}/sales.csv?by=product"))).unwrap();
     assert_says(
         &csv,
@@ -137,6 +146,7 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
     let fails = |user: &User, command: &str, cause: &str| {
         assert_says(&user.fails(cluster, &words(command)), cause)
     };
+
     open_shop(cluster, &shop);
     sends(&shop, "ads bid MUG --keyword Tea --amount 25");
     sends(
@@ -165,6 +175,7 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
         "order place TEA MUG --max-total 11.99",
         "terms_changed",
     );
+
     let place = format!(
         "order place TEA G1 MUG G1 --address {address} --convert NOODLE=100 --referrer {} --reference cart-1",
         referrer.address
@@ -180,6 +191,7 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
         ),
         (130_000, 1)
     );
+
     assert_eq!(
         cluster.json(&["order", "address", "1", "--key", &shop.key])["address"],
         ADDRESS
@@ -214,6 +226,7 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
     );
     assert_says(&cluster.run(&words("settlement show TEA")), "-8.3700");
     assert_says(&cluster.run(&words("mall product 1")), "4.0 (1)");
+
     ["Canary Wharf", COST]
         .into_iter()
         .for_each(|text| assert_nowhere(cluster, text));
@@ -230,6 +243,7 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
         sends(user, &format!("order {step}"));
     }
     assert_eq!(cluster.json(&words("order ls --disputed"))[0]["id"], 2);
+
     sends(
         &arbiter,
         "order rule 2 --refund 9 --penalty 1 --reason untracked",

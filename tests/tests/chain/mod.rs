@@ -98,6 +98,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
     wait_for(cluster, "all have come that far", |v| {
         v["height"].as_u64() >= Some(height)
     });
+
     let config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
         .chain
@@ -123,6 +124,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
             blocks
         }));
     }
+
     let hashes = |blocks: &Vec<wmall_chain_api::BlockView>| {
         blocks.iter().map(|b| b.hash).collect::<Vec<_>>()
     };
@@ -132,6 +134,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
             .all(|pair| hashes(&pair[0]) == hashes(&pair[1])),
         "the chains differ"
     );
+
     let mut found = BTreeSet::new();
     for id in chains[0].iter().flat_map(|block| &block.transactions) {
         assert!(found.insert(*id), "{id} was executed twice");
@@ -143,6 +146,7 @@ fn assert_one_chain(cluster: &Cluster, acknowledged: &BTreeSet<Hex>) {
         lost.len(),
         acknowledged.len()
     );
+
     let twice = cluster.json(&["chain", "history", "--topic", "equivocation"]);
     assert_eq!(
         twice.as_array().map(Vec::len),
@@ -158,6 +162,7 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
     let load = Load::from_stage(&cluster, 4, Stage::Ordered);
     let rounds = std::env::var("WMALL_KILLS").map_or(4, |n| n.parse().unwrap());
     let mut random = Rng::new(17);
+
     for _ in 0..rounds {
         let victim = VALIDATORS[random.roll(4) as usize];
         // Kill at a random point in a block's processing.
@@ -166,6 +171,7 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
         cluster.devnet("start", victim, &[]);
         wait_for(&cluster, "the victim is back", is_active);
     }
+
     // Two of four are not a quorum: the chain halts, and resumes automatically when they return.
     cluster.devnet("kill", VALIDATORS[0], &[]);
     cluster.devnet("kill", VALIDATORS[1], &[]);
@@ -188,12 +194,14 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
         runtime.block_on(hasty.act(&key, body)).is_err(),
         "two of four have decided alone"
     );
+
     std::thread::scope(|scope| {
         VALIDATORS[..2]
             .iter()
             .for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
     });
     wait_for(&cluster, "the chain goes on", is_active);
+
     VALIDATORS
         .iter()
         .for_each(|v| cluster.devnet("kill", v, &[]));
@@ -203,6 +211,7 @@ fn acknowledged_transactions_are_executed_once_whoever_is_killed() {
             .for_each(|v| drop(scope.spawn(|| cluster.devnet("start", v, &[]))));
     });
     wait_for(&cluster, "all come up again", is_active);
+
     let (_, acknowledged) = load.end();
     assert!(
         acknowledged.len() > 20,
@@ -235,6 +244,7 @@ fn home(cluster: &Cluster, validator: &str) -> PathBuf {
 /// Kills the third validator, so that every quorum needs `validator`, and then freezes `validator`.
 fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
     cluster.devnet("kill", VALIDATORS[2], &[]);
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -246,11 +256,13 @@ fn halt_behind_votes_of(cluster: &Cluster, validator: &str) {
     config.validators.truncate(1);
     let first = ChainClient::new(&config, LONG).unwrap();
     let status = || runtime.block_on(first.statuses()).remove(0).1.unwrap();
+
     let with_all = status().height;
     let is_amid = || {
         let now = status();
         now.final_height > with_all && (1..=5).contains(&(now.height - now.final_height))
     };
+
     wait_until("the chain halts between two checkpoints", LONG, || {
         cluster.signal(validator, Signal::CONT);
         wait_until("it is between two checkpoints", LONG, is_amid);
@@ -267,13 +279,16 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
     let victim = VALIDATORS[3];
-    // Wiped: it does not vote until a new epoch has made its old votes void.
+
+    // A wiped validator does not vote until a new epoch has made its old votes void.
     cluster.devnet("kill", victim, &[]);
     cluster.devnet("start", victim, &["--wipe"]);
     wait_for(&cluster, "it has rejoined", |v| {
         is_active(v) && v["epoch"] == 1
     });
-    // Rolled back to an older data directory: its peers hold votes of its own that it has no record of.
+
+    // After a rollback to an older data directory, the validator has no record of some of its own
+    // votes, which its peers still hold.
     let folder = home(&cluster, victim).join("data");
     let older = home(&cluster, victim).join("older");
     cluster.devnet("stop", victim, &[]);
@@ -284,11 +299,13 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     wait_for(&cluster, "blocks with its votes", |v| {
         v["final_height"].as_u64() > height.map(|h| h + 10)
     });
+
     halt_behind_votes_of(&cluster, victim);
     cluster.devnet("kill", victim, &[]);
     let newest = home(&cluster, victim).join("newest");
     std::fs::rename(&folder, &newest).unwrap();
     std::fs::rename(&older, &folder).unwrap();
+
     let config = home(&cluster, victim).join("validator.toml");
     let check = |path: &Path| {
         wmall(&[
@@ -303,14 +320,17 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
         [&config, &key_file].map(|path| check(path).status.code()),
         [Some(0), Some(78)]
     );
+
     let mut put_back = Beside::run(&config);
     assert_eq!(put_back.code(), 5, "{}", put_back.log());
+
     // Restore the newest copy, which has all of its votes. Only one validator may rejoin in ten minutes.
     std::fs::remove_dir_all(&folder).unwrap();
     std::fs::rename(&newest, &folder).unwrap();
     cluster.devnet("start", VALIDATORS[2], &[]);
     cluster.devnet("start", victim, &[]);
     wait_for(&cluster, "it votes again", is_active);
+
     // Duplicated: a second validator runs with a copy of the key and its own data directory.
     let twin = home(&cluster, "twin");
     std::fs::create_dir(&twin).unwrap();
@@ -322,18 +342,20 @@ fn a_validator_that_is_wiped_doubled_or_put_back_never_votes_twice() {
     let mut twin = Beside::like(&config, &twin.join("validator.toml"), |_| {});
     assert_eq!(twin.code(), 5, "{}", twin.log());
     wait_for(&cluster, "the first one goes on", is_active);
+
     let (_, acknowledged) = load.end();
     assert_one_chain(&cluster, &acknowledged);
 }
 
-/// A validator follows a clock change only gradually while it runs. One that starts with a wrong clock has
-/// its proposals rejected, and does not delay the others.
+/// A running validator follows a clock change only gradually. A validator that starts with a wrong
+/// clock has its proposals rejected, and does not delay the others.
 #[test]
 #[ignore = "test-all: needs libfaketime"]
 fn clocks_that_are_an_hour_off_stop_no_chain() {
     if !is_there() {
         return;
     }
+
     let cluster = up();
     let clocks = Clocks::of(&cluster, &VALIDATORS[..2]);
     wait_for(&cluster, "all take part", is_active);
@@ -347,13 +369,16 @@ fn clocks_that_are_an_hour_off_stop_no_chain() {
         let before = height();
         wait_until(what, LONG, || height() > before + 20);
     };
+
     clocks.set(VALIDATORS[0], "+1h");
     clocks.set(VALIDATORS[1], "-1h");
     grows("it goes on with two clocks that were set");
+
     clocks.restart(VALIDATORS[0]);
     grows("it goes on with one that is wrong from the start");
     let is_named = |health: &Value| health.to_string().contains("VALIDATOR_CLOCK_SKEW");
     cluster.wait_answer(&["health"], "the wrong clock is a finding", LONG, is_named);
+
     clocks.set(VALIDATORS[0], RIGHT);
     clocks.restart(VALIDATORS[0]);
     let (_, acknowledged) = load.end();
@@ -366,6 +391,7 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
     let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
     std::fs::write(home.join("rpc.pem"), certified.cert.pem()).unwrap();
     std::fs::write(home.join("rpc.key"), certified.signing_key.serialize_pem()).unwrap();
+
     let token = cluster.run(&[
         "chain",
         "token",
@@ -373,11 +399,13 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
         "shop",
     ]);
     std::fs::write(home.join("token"), token).unwrap();
+
     let port = wmall_runtime::ports::free().unwrap().port();
     let rpc = format!(
         "listen = '127.0.0.1:{port}'\n[access]\ncertificate = 'rpc.pem'\nkey = 'rpc.key'\ntokens = 'tokens'"
     );
     validator.insert("rpc".into(), rpc.parse::<toml::Table>().unwrap().into());
+
     let mut client: toml::Table = std::fs::read_to_string(cluster.config())
         .unwrap()
         .parse()
@@ -398,6 +426,7 @@ fn let_in(cluster: &Cluster, home: &Path, validator: &mut toml::Table) -> String
 fn the_council_replaces_a_machine_under_load() {
     let cluster = up();
     let load = Load::begin(&cluster, 2);
+
     let home = home(&cluster, "validator-5");
     std::fs::create_dir(&home).unwrap();
     let like = cluster.folder().join("nodes/validator-1/validator.toml");
@@ -411,7 +440,9 @@ fn the_council_replaces_a_machine_under_load() {
         raw.insert("listen".into(), address.clone().into());
         remote = let_in(&cluster, &home, raw);
     });
-    // Allow the new machine as a follower, and also the old one for after it leaves the validator set.
+
+    // Allow both machines as followers: the new one until it joins the validator set, and the old
+    // one after it leaves.
     let fifth = Hex(KeyFile::load(&home.join("validator.key")).unwrap().public());
     let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"]
         .as_str()
@@ -424,7 +455,9 @@ fn the_council_replaces_a_machine_under_load() {
         });
         wait_for(&cluster, "it is back", is_active);
     }
-    // As a follower, it relays its users' transactions to the validators. They connect over TLS with a token.
+
+    // As a follower, the new machine relays transactions to the validators. Its users connect over
+    // TLS with a token.
     let note = cluster.write("note", b"from afar");
     let key = cluster
         .folder()
@@ -440,6 +473,7 @@ fn the_council_replaces_a_machine_under_load() {
         last = String::from_utf8_lossy(&sent.stderr).into_owned();
         sent.status.success()
     });
+
     // A user's token gives no access to process diagnostics, and the support bundle reports what is missing.
     let bundle = cluster.path("bundle.tar");
     let told = wmall_tests::wmall(&["--config", &remote, "support", "bundle", &bundle]);
@@ -447,6 +481,7 @@ fn the_council_replaces_a_machine_under_load() {
         String::from_utf8_lossy(&told.stderr).contains("requires an operator token"),
         "{told:?}"
     );
+
     std::fs::write(home.join("tokens"), "").unwrap();
     wmall_tests::wmall_fails(&record).expect(77, "denied");
 
@@ -470,6 +505,7 @@ fn the_council_replaces_a_machine_under_load() {
         assert_eq!(decided["code"], 0);
         wait_for_receipt(&cluster, &decided);
     };
+
     decide(&[
         "parameters",
         "--set",
@@ -477,6 +513,7 @@ fn the_council_replaces_a_machine_under_load() {
         "--set",
         "max_batch_bytes=4MiB",
     ]);
+
     let ready = cluster.path("ready");
     let key = home.join("validator.key").display().to_string();
     cluster.run(&[
@@ -490,6 +527,7 @@ fn the_council_replaces_a_machine_under_load() {
         &ready,
     ]);
     decide(&["seats", "--add", &ready, "--remove", &leaving]);
+
     wait_until("the new seats", LONG, || {
         let seats = cluster.json_any(&["chain", "seats"]);
         let all = seats["seats"].as_array().map_or(0, |all| {
@@ -505,8 +543,9 @@ fn the_council_replaces_a_machine_under_load() {
         let status = cluster.json_any(&["chain", "status"]);
         status["validators"][0]["state"] == "watching"
     });
-    // With this validator down, the chain continues only if the new one votes. The old one relays
-    // transactions.
+
+    // With this validator down, the chain continues only if the new validator votes. The replaced
+    // validator relays transactions.
     cluster.devnet("kill", VALIDATORS[1], &[]);
     cluster.run(&["node", "ok-to-stop", VALIDATORS[0]]);
     let config = ClientConfig::load(Path::new(&cluster.config()))
@@ -528,6 +567,7 @@ fn the_council_replaces_a_machine_under_load() {
         data: Vec::new(),
     }
     .body();
+
     assert_eq!(
         runtime
             .block_on(by_the_old_one.act(&key, body))
@@ -537,9 +577,11 @@ fn the_council_replaces_a_machine_under_load() {
         0
     );
     cluster.devnet("start", VALIDATORS[1], &[]);
+
     // The batch size limit is now higher, and the other validators accept such batches.
     let file = cluster.write("long", &wmall_tests::bytes(3, 3_000_000));
     cluster.run(&["chain", "ingest", "--key", &council, &file]);
+
     let (_, acknowledged) = load.end();
     assert_one_chain(&cluster, &acknowledged);
 }
@@ -555,6 +597,7 @@ fn users_transfer_record_and_read_by_commands() {
     let other = cluster.path("other.key");
     let shown = cluster.json(&["chain", "key", "new", &other]);
     let account = shown["account"].as_str().unwrap();
+
     let done = cluster.json(&["chain", "transfer", "--key", &key, account, "250"]);
     assert_eq!(done["code"], 0);
     wait_for_receipt(&cluster, &done);
@@ -563,6 +606,7 @@ fn users_transfer_record_and_read_by_commands() {
         (&held["id"], &held["holdings"][0]["balance"]),
         (&shown["account"], &Value::from(250))
     );
+
     let file = cluster.write("note", b"a note");
     let recorded = cluster.json(&[
         "chain", "record", "--key", &other, "--topic", "notes", &file,
@@ -580,6 +624,7 @@ fn users_transfer_record_and_read_by_commands() {
         cluster.json(&["chain", "tx", recorded["id"].as_str().unwrap()]),
         recorded
     );
+
     // History by account (sent and received), and by topic.
     let is_indexed = |history: &Value| history.as_array().is_some_and(|entries| entries.len() >= 2);
     cluster.wait_answer(
@@ -596,15 +641,18 @@ fn users_transfer_record_and_read_by_commands() {
         .map(|entry| &entry["id"])
         .collect();
     assert_eq!(ids, [&done["id"], &recorded["id"]]);
+
     let notes = cluster.json(&["chain", "history", "--topic", "notes"]);
     assert_eq!(
         (&notes[0]["id"], notes.as_array().unwrap().len()),
         (&recorded["id"], 1)
     );
     assert_eq!(notes[0]["data"], "YSBub3Rl");
+
     cluster
         .fails(&["chain", "transfer", "--key", &other, account, "251"])
         .expect(1, "no_effect");
+
     // A delayed transfer is proven as ordered well before it takes effect. The idle chain advances when it is
     // due.
     let later = ["--until", "ordered", "--after", "2s"];
@@ -619,6 +667,7 @@ fn users_transfer_record_and_read_by_commands() {
     wait_until("the units are there", LONG, || {
         cluster.json(&["chain", "account", &other])["holdings"][0]["balance"] == 300
     });
+
     // The statement lists every balance change. It is complete, since it hashes to the value in the state.
     let statement = cluster.json(&["chain", "statement", &other]);
     let changes = statement["changes"].as_array().unwrap().iter();
@@ -637,6 +686,7 @@ fn users_transfer_record_and_read_by_commands() {
             .run(&["chain", "statement", &other])
             .contains("(scheduled transfers)")
     );
+
     // A key exported with a passphrase imports as the same key.
     let copy = cluster.path("copy");
     let back = cluster.path("back");
@@ -645,6 +695,7 @@ fn users_transfer_record_and_read_by_commands() {
     cluster.run(&[&["chain", "key", "export", &other, &copy], &sealed[..]].concat());
     let imported = cluster.json(&[&["chain", "key", "import", &copy, &back], &sealed[..]].concat());
     assert_eq!(imported, shown);
+
     std::fs::write(&phrase, "donkey").unwrap();
     let wrong = cluster.fails(
         &[
@@ -654,6 +705,7 @@ fn users_transfer_record_and_read_by_commands() {
         .concat(),
     );
     wrong.expect(1, "denied");
+
     cluster
         .fails(&["chain", "tx", account])
         .expect(1, "not_found");
@@ -664,6 +716,7 @@ fn users_transfer_record_and_read_by_commands() {
             .len(),
         4
     );
+
     found_a_successor(&cluster, &key);
 }
 
@@ -680,6 +733,7 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
             .as_u64()
             .unwrap_or(0)
     };
+
     for _ in 0..2 {
         cluster.signal("validator-2", Signal::STOP);
         let before = height();
@@ -687,11 +741,13 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
         cluster.signal("validator-2", Signal::CONT);
         wait_for(&cluster, "it is back", is_active);
     }
+
     let (_, acknowledged) = load.end();
     wait_for(&cluster, "no transaction waits", |v| {
         is_active(v) && v["pool"] == 0
     });
     assert!(!acknowledged.is_empty());
+
     // Submit through this validator only.
     let mut config = ClientConfig::load(Path::new(&cluster.config()))
         .unwrap()
@@ -709,6 +765,7 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
         data: Vec::new(),
     }
     .body();
+
     assert_eq!(
         runtime
             .block_on(alone.act(&key, body))
@@ -731,12 +788,14 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
         );
         String::from_utf8(output.stdout).unwrap()
     };
+
     wait_for(cluster, "all of it is final", |v| {
         v["final_height"] == v["height"]
     });
     ["validator-1", "validator-2"]
         .iter()
         .for_each(|lost| cluster.devnet("kill", lost, &[]));
+
     let config = cluster.node_config("validator-3").display().to_string();
     let taken = run(&["--config", &config, "validator", "snapshot"]);
     let last = taken.split_whitespace().next().unwrap();
@@ -745,6 +804,7 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
         .join("snapshots")
         .display()
         .to_string();
+
     let old = cluster.folder().join("genesis").display().to_string();
     let new = cluster.path("genesis-2");
     let key = KeyFile::load(Path::new(council)).unwrap();
@@ -764,6 +824,7 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
         &["--council", &Hex(key.public()).to_string()],
     ]
     .concat());
+
     for member in 1..=4 {
         let key = cluster.path(&format!("member-{member}"));
         let address = format!("127.0.0.1:{member}");
@@ -774,6 +835,7 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
         ]
         .concat());
     }
+
     let verified = run(&[
         &genesis[..],
         &[
@@ -789,6 +851,7 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
     .concat());
     let verified: Value = serde_json::from_str(&verified).unwrap();
     assert_eq!(verified["begins_behind"].to_string(), last, "{verified}");
+
     // Verification fails for a genesis that is not the successor of the given chain.
     let other = [
         &genesis[..],

@@ -49,6 +49,7 @@ fn payments_are_made_once_and_reported_truthfully() {
             .len(),
         32
     );
+
     wait_for(&cluster, "the chain is idle", |v| {
         v["height"] == v["final_height"] && v["pool"] == 0
     });
@@ -78,6 +79,7 @@ fn payments_are_made_once_and_reported_truthfully() {
             .as_array()
             .is_some_and(|all| all.iter().any(|seat| seat["connected"] == false))
     });
+
     let leaving = cluster.json(&["chain", "status"])["validators"][0]["key"]
         .as_str()
         .unwrap()
@@ -86,6 +88,7 @@ fn payments_are_made_once_and_reported_truthfully() {
         "chain", "council", "seats", "--add", &ready, "--remove", &leaving, "--out", &decision,
     ];
     cluster.fails(&seats).expect(5, "unsafe");
+
     cluster.run(&[&seats[..], &["--force"]].concat());
     cluster.run(&["chain", "council", "sign", "--key", &key, &decision]);
     cluster
@@ -108,6 +111,7 @@ fn payments_are_made_once_and_reported_truthfully() {
         .find(|word| word.len() == 64)
         .unwrap();
     assert_eq!(cluster.json(&["chain", "tx", id])["state"], "pending");
+
     let unknown = cluster.fails(&["chain", "tx", &"0".repeat(64)]);
     assert!(
         unknown
@@ -117,12 +121,14 @@ fn payments_are_made_once_and_reported_truthfully() {
         "{}",
         unknown.stdout
     );
+
     cluster.wait_answer(&["chain", "status"], "it has halted", LONG, |status| {
         status["halted"].is_string()
     });
     cluster
         .fails(&["chain", "status"])
         .expect(4, "chain_halted");
+
     cluster.devnet("start", VALIDATORS[2], &[]);
     cluster.wait_answer(&["chain", "tx", id], "it is final", LONG, |found| {
         found["state"] == "final"

@@ -29,6 +29,7 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
         }
         .body()
     };
+
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let planner = chain.planner(&old_key);
         let Err(PlanError::Rejected(why)) = planner.plan(pay(101)).await else {
@@ -56,6 +57,7 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
             sent,
             Err(PlanError::Draft(InvalidDraft::NotParty))
         ));
+
         let draft = chain.draft_shared(alice.id(), None, pay(1)).await.unwrap();
         for (key, role, flaw) in [
             (&new_key, SigningAs::Party, InvalidDraft::NotParty),
@@ -84,6 +86,7 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
             .unwrap();
         assert_eq!(replaced.receipt.code, 0);
     });
+
     let transfer = format!(
         "chain transfer {} --as-account {} --sponsor {}",
         bob.address, alice.address, new.key
@@ -93,6 +96,7 @@ fn planner_signs_only_what_it_checked_and_a_replacement_key_acts_for_its_account
         [&alice, &bob].map(|user| user.balance(&cluster, 0)),
         [70, 30]
     );
+
     let error = new.fails(&cluster, &words(&format!("{transfer} 71 -o json")));
     assert_says(&error, r#""name":"insufficient_balance""#);
     assert_says(&error, "lower the amount");
@@ -107,6 +111,7 @@ fn first_mistakes_point_to_the_next_step() {
         .unwrap()
         .seal(&keystore, "secret")
         .unwrap();
+
     for (command, hint) in [
         ("status", "wmall devnet up"),
         ("chain status", "wmall user init"),

@@ -42,6 +42,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         &format!("chain allowance grant {}", shop.address),
     );
     fails(&shop, "points create CAKE", "not a member");
+
     enact(
         cluster,
         &words(&format!(
@@ -53,6 +54,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         &cluster.run(&["chain", "council", "show", &cluster.path("decision")]),
         "200 POINT",
     );
+
     sends(
         &gateway,
         &format!(
@@ -72,6 +74,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         "needs 301.0000 POINT, but the balance is 300.0000",
     );
     sends(&shop, "settlement deposit --amount 250");
+
     sends(&shop, "exchange rate 0.02");
     fails(&shop, "exchange rate 0.03", "too much");
     sends(&shop, "exchange mode spread");
@@ -85,6 +88,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
     );
     let secret = cluster.path("member.secret");
     cluster.run(&["points", "secret", "--key", &shop.key, "-O", &secret]);
+
     let award = "points award --merchant CAKE --member 7 --points 1000.5 --reference r1";
     fails(&till, award, "wrong_secret");
     let first = sends(&till, &format!("{award} --member-secret {secret}"));
@@ -93,6 +97,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         shows(&format!("chain reference {} r1", shop.address))["id"],
         first["id"]
     );
+
     fails(
         &till,
         &format!(
@@ -102,6 +107,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         "daily_limit",
     );
     assert_eq!(shows("member staff ls CAKE")[0]["used"], "10005");
+
     sends(
         &shop,
         "points reverse --sale r1 --points 0.5 --reference r3",
@@ -129,6 +135,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         "exchange convert CAKE TEA --points 100 --limit 200",
         "slippage",
     );
+
     for _ in 0..2 {
         sends(
             &alice,
@@ -153,6 +160,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
     );
     sends(&alice, "reserve mint CAKE --points 800");
     sends(&alice, "reserve redeem CAKE --points 50");
+
     let open = sends(
         &alice,
         &format!(
@@ -174,6 +182,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         &String::from_utf8_lossy(&wmall_tests::wmall(&words(&own)).stdout),
         "\"out\"",
     );
+
     sends(
         &gateway,
         &format!("reserve pay {}", open["hold"].as_str().unwrap()),
@@ -187,6 +196,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
 
     sends(&shop, "settlement withdraw --amount 48");
     fails(&shop, "settlement withdraw --amount 0.0001", "excess");
+
     enact(cluster, &words("member suspend CAKE"));
     fails(
         &shop,
@@ -207,6 +217,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     let cluster = &up_in_production(&["1", "--settlement-period", "20s"]);
     let [shop, arbiter] = ["merchant-1", "arbiter"].map(|name| User::of_devnet(cluster, name));
     shop.sends(cluster, &words("exchange buy TEA --points 1000"));
+
     let has_purchase = |statement: &&Value| statement["net"] == "9.9700";
     let all = || cluster.json(&words("settlement ls TEA"));
     let period = all().as_array().unwrap().iter().find(has_purchase).unwrap()["period"].to_string();
@@ -214,6 +225,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     cluster.wait_answer(&words(&show), "the statement is closed", LONG, |shown| {
         shown["state"] == "closed"
     });
+
     shop.sends(
         cluster,
         &[
@@ -229,6 +241,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
         cluster.json(&words("settlement disputes"))[0]["dispute"],
         "=1+1"
     );
+
     arbiter.sends(
         cluster,
         &words(&format!(
@@ -254,6 +267,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
             file,
         ]);
     }
+
     VALIDATORS
         .iter()
         .for_each(|name| cluster.devnet("kill", name, &[]));
@@ -263,6 +277,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
     );
     for file in &files {
         assert_eq!(cluster.json(&["settlement", "verify", file]), shown);
+
         std::fs::write(
             file,
             std::fs::read_to_string(file)
@@ -274,6 +289,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
             .fails(&["settlement", "verify", file])
             .expect(1, "corrupt");
     }
+
     let proof = format!("{}.proof", files[0]);
     let mut bytes = std::fs::read(&proof).unwrap();
     *bytes.last_mut().unwrap() ^= 1;

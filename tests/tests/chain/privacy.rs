@@ -17,12 +17,14 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     };
     let fails =
         |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
+
     cluster.run(&words("bucket create invoices --undelete 0s"));
     run(&shop, "create invoices --bucket invoices");
     assert_says(
         &fails(&bank, &format!("put invoices {file}")),
         "only a member",
     );
+
     let id = run(&shop, &format!("put invoices {file}"))
         .trim()
         .to_string();
@@ -30,6 +32,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     let grant = format!("grant invoices {}", bank.address);
     assert_says(&fails(&bank, &get), "not encrypted to this account");
     assert_says(&fails(&shop, &grant), "private register");
+
     bank.sends(&cluster, &words("private register"));
     let stored =
         || cluster.json(&["ls", &format!("invoices/private/invoices/{id}")])[0]["file"].clone();
@@ -44,6 +47,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     run(&shop, &format!("{grant} --revoke"));
     assert_says(&fails(&bank, &get), "not encrypted to this account");
     assert_eq!(stored(), first, "the file is immutable");
+
     run(&shop, &format!("{grant} --rewrite"));
     assert_eq!(run(&bank, &get), CANARY);
     run(&shop, &format!("{grant} --revoke"));
@@ -51,6 +55,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     cluster.wait_answer(&words("ls invoices --removed"), "expiry", LONG, |removed| {
         removed[0].is_null()
     });
+
     assert_says(
         &fails(&bank, &format!("purge invoices {id}")),
         "its author or the owner",
@@ -71,6 +76,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
         )))
     };
     assert_eq!(verify(&disclosure).stdout, CANARY.as_bytes());
+
     let mut altered = std::fs::read(&disclosure).unwrap();
     *altered.last_mut().unwrap() ^= 1;
     assert_says(
@@ -96,6 +102,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
         |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
     let fails =
         |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
+
     super::assets::decide(&cluster, &["permit", &issuer.address]);
     sends(&issuer, "issuer level region");
     let from = &issuer.address;
@@ -119,6 +126,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
         )));
         format!("enrol {menu} --credential {}", cluster.path(level))
     });
+
     sends(
         &shop,
         &format!(
@@ -139,6 +147,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
             .all(|known| !shown.contains(known)),
         "{shown}"
     );
+
     cluster.run(&["chain", "draft", "sign", &draft, "--key", &shop.key]);
     wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
 
@@ -151,6 +160,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
         let config = cluster.signer_config(&["--key", &user.key]);
         std::fs::write(config.replace("client.toml", "rpc.token"), &token).unwrap();
     }
+
     let visitor = cluster.signer_config(&["--key", &session.key]);
     for user in [&alice, &session] {
         let denied =
@@ -173,6 +183,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
         [&session, &second].map(|user| user.balance(&cluster, 0)),
         [300, 0]
     );
+
     let poll = cluster.json(&words(&format!("credential show {menu}")));
     assert_eq!(
         (&poll["enrolled"], &poll["votes"]),
@@ -204,19 +215,23 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
             .parse::<u64>()
             .unwrap()
     };
+
     assert_says(&fails(&alice, "shield 900000000"), "hidden enable");
     sends(&alice, "enable");
     sends(&alice, "shield 900000000");
+
     let transfer = format!("transfer {} {CANARY} --reference invoice-7", bob.address);
     assert_says(&fails(&alice, &transfer), "private register");
     [&bob, &auditor]
         .iter()
         .for_each(|user| drop(user.sends(&cluster, &words("private register"))));
+
     let [first, retry] = [(); 2].map(|()| sends(&alice, &transfer));
     assert_eq!(
         (&first["id"], [hidden(&alice), hidden(&bob)]),
         (&retry["id"], [900_000_000 - CANARY, CANARY])
     );
+
     assert_says(
         &fails(&alice, &transfer.replace(&CANARY.to_string(), "5")),
         "different payment",
@@ -245,11 +260,13 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
 
     sends(&bob, "unshield 789");
     assert_says(&fails(&bob, &format!("unshield {CANARY}")), "too low");
+
     let enable = format!("enable --auditor {}", auditor.address);
     assert_says(&fails(&alice, &enable), "while the pool is empty");
     sends(&alice, &format!("unshield {}", 900_000_000 - CANARY));
     sends(&bob, &format!("unshield {}", CANARY - 789));
     sends(&alice, &enable);
+
     let draft = cluster.path("payment.draft");
     assert_says(&fails(&bob, "shield 5000"), "auditor must sign");
     cluster.run(&words(&format!(
@@ -260,6 +277,7 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
         &fails(&alice, &format!("audit {draft} --sign")),
         "this key as its auditor",
     );
+
     assert_eq!(
         cluster.json(&["hidden", "audit", &draft, "--sign", "--key", &auditor.key])["notes"][0]["units"],
         "5000"

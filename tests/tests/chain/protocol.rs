@@ -12,6 +12,7 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
     let payee = User::new(cluster, "payee");
     let load = Load::begin(cluster, 2);
     let before = operator.sends(cluster, &["chain", "transfer", &payee.address, "100"]);
+
     let hold = [
         "chain",
         "hold",
@@ -39,6 +40,7 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
         cluster.devnet("start", validator, &[]);
         wait_for(cluster, "it is back", is_active);
     }
+
     decide(cluster, &["upgrade"]);
     wait_for(cluster, "protocol 2 is in force", |validator| {
         validator["protocol"]["current"] == 2
@@ -47,6 +49,7 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
     wait_until("the hold expires", LONG, || {
         payee.balance(cluster, 0) == 100
     });
+
     let last =
         operator.sends(cluster, &["chain", "transfer", &payee.address, "1"])["height"].as_u64();
     cluster.wait_answer(
@@ -62,10 +65,12 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
     wait_for(cluster, "it has rejoined", |validator| {
         is_active(validator) && validator["epoch"] == 2
     });
+
     let (_, acknowledged) = load.end();
     assert_one_chain(cluster, &acknowledged);
     let log = std::fs::read_to_string(cluster.folder().join("logs/validator-1.log")).unwrap();
     assert!(log.contains("replayed blocks from the archive"), "{log}");
+
     let statement = cluster.json(&["chain", "statement", &payee.address]);
     let balances = statement["changes"]
         .as_array()
@@ -73,6 +78,7 @@ fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {
         .iter()
         .map(|change| &change["balance"]);
     assert_eq!(Vec::from_iter(balances), [100, 70, 100, 101]);
+
     let height = before["height"].to_string();
     let export = cluster.path("export");
     cluster.run(&["chain", "export", "--height", &height, "-O", &export]);

@@ -18,6 +18,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         sends(user, &format!("chain key rotate -O {}", cluster.path(name)));
         User::of(cluster, cluster.path(name))
     };
+
     sends(
         &shop,
         &format!(
@@ -36,6 +37,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
             till.address
         ),
     );
+
     let lunch = "points redeem --merchant TEA --points 10 --reference lunch";
     let first = sends(&alice, lunch);
     assert_eq!(sends(&alice, lunch)["id"], first["id"]);
@@ -68,10 +70,12 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         ),
     );
     assert_eq!(alice.balance(cluster, 1), 500_000);
+
     enact(cluster, &words("hidden enable --asset POINT"));
     for user in [&alice, &shop] {
         sends(user, "hidden shield --asset POINT --amount 20");
     }
+
     let rotated = rotate(&alice, "alice-2");
     assert_eq!(rotated.address, alice.address);
     sends(
@@ -99,6 +103,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         alice.address, guardian.key
     );
     assert!(wmall_tests::wmall(&words(&show)).status.success());
+
     cluster.run(&[
         "chain",
         "key",
@@ -121,6 +126,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         LONG,
         |shown| shown["requests"][0].is_null(),
     );
+
     sends(
         &shop,
         &format!("chain allowance grant {} --units 300", alice.address),
@@ -142,6 +148,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         &cluster.fails(&words(&command)).stderr,
         "70 points are under member numbers",
     );
+
     std::fs::write(&numbers, "\u{feff}7\r\n8\r\n").unwrap();
     cluster.run(&words(&command));
     sends(&shop, "points pending 1h");
@@ -154,6 +161,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         &format!("points balance --member 7 --member-secret {secret}"),
     );
     assert_eq!([&card["balance"], &card["pending"]], ["70", "3"]);
+
     sends(
         &shop,
         &format!(
@@ -165,6 +173,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
         &shop.fails(cluster, &words(&next)),
         "4 pending points are under member numbers",
     );
+
     let audit = wmall_tests::wmall(&["-c", &cluster.config(), "chain", "audit"]);
     assert_says(
         &String::from_utf8_lossy(&audit.stderr),

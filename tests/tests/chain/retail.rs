@@ -19,7 +19,7 @@ use super::*;
 
 const POSTAGE: [&str; 3] = ["POST", "DOT", "C2"];
 const SKIPPED: [&str; 7] = ["M", "m", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"];
-/// The service that an invoice with only postage orders.
+/// The SKU of the service that is ordered for an invoice with only postage.
 const SERVICE: &str = "POST@1";
 const CONCURRENT: usize = 48;
 
@@ -27,7 +27,7 @@ const CONCURRENT: usize = 48;
 #[derive(Default)]
 struct Sale {
     invoice: String,
-    /// The customer's number, or for a guest the invoice's.
+    /// The customer's number, or the invoice's number for a guest.
     buyer: String,
     lines: Vec<Units>,
     goods: u64,
@@ -56,7 +56,7 @@ impl Sale {
     }
 }
 
-/// Whether the shop takes a step, and the step for each sale.
+/// A phase of the replay: whether the shop acts instead of the buyer, and the step for each sale.
 type Phase<'a> = (bool, &'a dyn Fn(&Sale) -> Option<Step>);
 
 pub(super) fn output_of(command: &mut Command) -> String {
@@ -69,7 +69,8 @@ pub(super) fn output_of(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A product is sold at several prices, each of which becomes a variant with the SKU `CODE@PRICE`.
+/// Reads the invoices before `until`. A product is sold at several prices, each of which becomes a
+/// variant with the SKU `CODE@PRICE`.
 fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
     let mut sales = Vec::<Sale>::new();
     let mut of_buyer = BTreeMap::<String, Vec<usize>>::new();
@@ -86,6 +87,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
         if time >= until || SKIPPED.contains(&code) || price <= 0 {
             continue;
         }
+
         let units = Units {
             sku: format!("{code}@{price}"),
             quantity: quantity.unsigned_abs() as u32,
@@ -98,6 +100,8 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
         let own = of_buyer.entry(buyer.clone()).or_default();
         let value = 10 * (quantity * price).unsigned_abs();
         let is_postage = POSTAGE.contains(&code);
+
+        // A cancellation applies to the buyer's latest sale that can cover it.
         if quantity < 0 {
             let fits = |sale: &Sale| match code {
                 _ if is_postage => sale.postage >= value,
@@ -112,6 +116,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
             }
             continue;
         }
+
         let at = own
             .iter()
             .copied()
@@ -132,6 +137,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
             sales[at].lines.push(units);
         }
     }
+
     sales.retain(|sale| sale.total() > 0);
     for sale in sales.iter_mut().filter(|sale| sale.lines.is_empty()) {
         sale.goods = std::mem::take(&mut sale.postage);
@@ -140,6 +146,7 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
             quantity: (sale.goods / 10) as u32,
         });
     }
+
     sales.sort_by_key(|sale| sale.postage);
     sales
 }
@@ -153,6 +160,7 @@ fn catalogue(sales: &[Sale], products: &Path) -> String {
         .iter()
         .flat_map(|sale| &sale.lines)
         .for_each(|line| *stock.entry(&line.sku).or_default() += line.quantity);
+
     let rows = stock.into_iter().map(|(sku, units)| {
         let (code, price) = sku.split_once('@').unwrap();
         let price = wmall_chain_api::show_amount(price.parse().unwrap(), 3);
@@ -193,6 +201,7 @@ impl Sender {
                 ..unsigned
             })
         });
+
         let sent = stream::iter(signed)
             .map(async |transaction| chain.send(&transaction).await.unwrap().receipt);
         sent.buffered(CONCURRENT)
@@ -207,6 +216,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
         chain: client(cluster),
         nonces: BTreeMap::new(),
     };
+
     let asset = sender.chain.asset_by_symbol("POINT").await.unwrap().id;
     let funds = sales.chunks(256).map(|some| {
         let outputs = some
@@ -219,6 +229,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
         )
     });
     sender.send(funds).await;
+
     let merchant = shop.account();
     let coupons = sales.iter().filter(|sale| sale.discount > 0).map(|sale| {
         let coupon = Coupon {
@@ -244,6 +255,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
                 .map(|act| (shop.clone(), act.body())),
         )
         .await;
+
     let place = |sale: &Sale| {
         let purchase = Purchase {
             merchant: shop.account(),
@@ -273,6 +285,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
             .body(),
         )
     };
+
     // Each amount of postage is a delivery method, and a shop has only a few at a time.
     let mut numbers = Vec::new();
     for groups in Vec::from_iter(sales.chunk_by(|one, other| one.postage == other.postage))
@@ -293,6 +306,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
         sender
             .send([(shop.clone(), Act::SetPolicy { merchant, policy }.body())].into_iter())
             .await;
+
         let receipts = sender
             .send(groups.iter().copied().flatten().map(place))
             .await;
@@ -302,6 +316,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
                 .map(|receipt| Event::order_in(receipt).unwrap().0),
         );
     }
+
     let is_returned = |sale: &Sale| !sale.returns.is_empty();
     let is_kept = |sale: &Sale| sale.lines.iter().any(|line| sale.left(&line.sku) > 0);
     let phases: [Phase<'_>; 6] = [
@@ -323,6 +338,7 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
         }),
         (false, &|sale| is_kept(sale).then_some(Step::Close)),
     ];
+
     for (is_of_shop, step) in phases {
         let steps = sales.iter().zip(&numbers).filter_map(|(sale, order)| {
             let body = Act::Update {
@@ -336,7 +352,8 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
     }
 }
 
-/// Returns the sum of each kind of line over the shop's statements, once the open one has closed.
+/// Returns the sum of each kind of line over the shop's statements, once the open statement has
+/// closed.
 async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64> {
     let chain = client(cluster);
     let mut sums = BTreeMap::new();
@@ -347,6 +364,7 @@ async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64>
     };
     let last = period() + 1;
     wait_until("the last statement has closed", LONG, || period() > last);
+
     let member = chain.member(&merchant).await.unwrap();
     for number in 1..=last {
         let (Statement { period, .. }, _) = chain
@@ -361,6 +379,7 @@ async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64>
                 .or_default() += line.units
         });
     }
+
     sums.remove("deposit");
     sums
 }
@@ -371,6 +390,7 @@ async fn real_shop_is_replayed_and_its_statements_match() {
     let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else {
         return;
     };
+
     let lines = invoices.with_file_name("lines.csv.gz");
     let until = std::env::var("WMALL_UNTIL").unwrap_or("2011".into());
     let script = wmall_tests::repository().join("tests/retail/totals.py");
@@ -393,6 +413,7 @@ async fn real_shop_is_replayed_and_its_statements_match() {
     wait_for(cluster, "the parameters are in force", |status| {
         status["epoch"] == 1
     });
+
     gateway.sends(
         cluster,
         &words(&format!(
@@ -417,6 +438,7 @@ async fn real_shop_is_replayed_and_its_statements_match() {
     )
     .await;
     assert_eq!(json!(stated(cluster, shop.id()).await), expected["lines"]);
+
     let report = cluster.json(&words("mall sales TEA --by day"));
     assert_eq!(
         (&report["orders"], report["refunds"].as_str().unwrap()),
@@ -425,11 +447,13 @@ async fn real_shop_is_replayed_and_its_statements_match() {
             expected["lines"]["returns"].to_string().as_str()
         )
     );
+
     let chain = client(cluster);
     assert_eq!(
         json!(chain.asset_by_symbol("TEA").await.unwrap().asset.supply),
         expected["points"]
     );
+
     let variants = chain
         .catalogue(shop.id())
         .await
@@ -444,6 +468,7 @@ async fn real_shop_is_replayed_and_its_statements_match() {
         expected["restocked"],
         "only returned goods are left"
     );
+
     let tables = cluster.path("tables");
     cluster.run(&["data", "export", "--shop", "TEA", "--dir", &tables]);
     let sum = format!(
@@ -453,6 +478,7 @@ async fn real_shop_is_replayed_and_its_statements_match() {
         super::insights::duckdb(&sum).trim(),
         expected["lines"]["sales"].to_string()
     );
+
     let offers = cluster.json(&words("mall search 85123A"));
     assert!(
         cluster.json(&["data", "together", &offers[0]["product"]["id"].to_string()])[0].is_object()

@@ -41,6 +41,7 @@ impl<'a> Installed<'a> {
         let node_tools = repository.join("client/js/node_modules/.bin");
         assert!(tools.exists(), "run `make sdk-tools`");
         let explorer = std::fs::read_to_string(self.cluster.path("net/explorer.url"));
+
         let output = Command::new("bash")
             .args(["-ec", script])
             .current_dir(&self.directory)
@@ -67,6 +68,7 @@ impl<'a> Installed<'a> {
             .env("WMALL_KEY", User::of_devnet(self.cluster, "merchant-1").key)
             .output()
             .unwrap();
+
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(
             output.status.success(),
@@ -102,9 +104,11 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
     wait_for(cluster, "the next epoch has started", |status| {
         status["epoch"] == 1
     });
+
     let installed = &Installed::new(cluster);
     installed.save_example("client/python", &["example.py"]);
     installed.save_example("client/js", &["example.mjs", "example.ts"]);
+
     let languages = [
         (
             "mypy --strict example.py >&2; python example.py",
@@ -128,7 +132,8 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
             });
         }
     });
-    // The Rust SDK opens the addresses that the other two have sealed.
+
+    // The Rust SDK opens the addresses that the Python and TypeScript SDKs have sealed.
     cluster.run(&["bucket", "create", "addresses"]);
     for language in ["python", "js"] {
         let order = installed.shell(&format!("read -r order name data <{language}.address || true; echo $data | base64 -d >sealed; echo $order $name"));
@@ -139,6 +144,7 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
             &file.display().to_string(),
             &format!("addresses/{name}"),
         ]);
+
         let key = User::of_devnet(cluster, "merchant-1").key;
         assert_eq!(
             cluster.json(&["order", "address", order, "--key", &key])["address"],
@@ -166,8 +172,10 @@ fn both_packages_work_for_a_holder_with_a_rotated_key_and_for_a_till() {
         cluster,
         &serde_json::json!({ "height": paid.header.sequence.0 }),
     );
+
     let key = cluster.path("rotated");
     alice.sends(cluster, &["chain", "key", "rotate", "-O", &key]);
+
     let token = cluster
         .signer_config(&["--key", &key])
         .replace("client.toml", "rpc.token");
@@ -205,6 +213,7 @@ cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS
         "-O",
         &format!("{net}/member.secret"),
     ]);
+
     installed.shell(&format!(
 r#"export WMALL_KEY={net}/parties/till/account.key WMALL_TOKEN=$(cat {net}/parties/till/rpc.token) WMALL_MERCHANT=TEA
 export WMALL_CA={authority} NODE_EXTRA_CA_CERTS={authority} WMALL_MEMBER_SECRET={net}/member.secret WMALL_EXPLORER=$(cat {net}/explorer.url)
@@ -223,6 +232,7 @@ fn a_shop_and_its_buyer_use_both_packages_and_duckdb() {
         scene.texts(&scene.shop, "--order 1"),
         serde_json::json!(["from JS 好", "from Python 好"])
     );
+
     scene.gets(
         &scene.shop,
         &format!("data export --shop TEA --dir {}", cluster.path("tables")),

@@ -1,4 +1,4 @@
-//! What users keep when a restricted chain is replaced by a successor.
+//! Tests which user data survives when a restricted chain is replaced by a successor chain.
 
 use serde_json::json;
 
@@ -17,6 +17,7 @@ fn found_successor(cluster: &Cluster, operator: &User) {
     let text = |path: PathBuf| path.display().to_string();
     let genesis = text(cluster.folder().join("genesis"));
     let next = cluster.path("next");
+
     VALIDATORS
         .iter()
         .for_each(|validator| cluster.devnet("stop", validator, &[]));
@@ -26,6 +27,7 @@ fn found_successor(cluster: &Cluster, operator: &User) {
         operator.public_key
     )));
     std::fs::remove_dir_all(&genesis).unwrap();
+
     for validator in VALIDATORS {
         let path = cluster.node_config(validator);
         let key = home(cluster, validator).join("validator.key");
@@ -41,6 +43,7 @@ fn found_successor(cluster: &Cluster, operator: &User) {
             config["listen"].as_str().unwrap()
         )));
     }
+
     std::fs::rename(&next, &genesis).unwrap();
     VALIDATORS
         .iter()
@@ -94,7 +97,7 @@ fn statements_timers_and_exports_survive_a_successor() {
     let packages = Installed::new(cluster);
     let script = |commands: &str| packages.shell(&format!("{}; {commands}", scene.variables()));
 
-    // The shop's export ends before the snapshot, and the auditor's after it.
+    // The shop's export ends before the snapshot, and the auditor's export ends after it.
     script("node successor.mjs before");
     scene.gets(
         shop,
@@ -104,12 +107,14 @@ fn statements_timers_and_exports_survive_a_successor() {
     pay("--amount 3");
     let scheduled = pay("--amount 200 --after 30days");
     let inherited = shop.balance(cluster, 1);
+
     let config = cluster.node_config(VALIDATORS[0]).display().to_string();
     assert!(
         wmall(&["--config", &config, "validator", "snapshot"])
             .status
             .success()
     );
+
     let undone = pay("--amount 1")["height"].as_u64();
     wait_until("the export has the last payment", LONG, || {
         export_all()["height"].as_u64() >= undone
@@ -119,6 +124,7 @@ fn statements_timers_and_exports_survive_a_successor() {
     decide(cluster, &["seats"]);
     wait_for(cluster, "the next epoch", |v| v["epoch"] == 1);
     operator.sends(cluster, &["chain", "transfer", &shop.address, "1"]);
+
     let cancelled = shop.sends(
         cluster,
         &["chain", "cancel", scheduled["id"].as_str().unwrap()],
@@ -139,6 +145,7 @@ fn statements_timers_and_exports_survive_a_successor() {
     assert_eq!(added["gaps"][0]["first_height"], exported + 1);
     assert_eq!(added["gaps"], json!(rows(cluster, "shop/gaps")));
     assert_eq!(added["rows"]["movements"], 2, "{added}");
+
     let again = export_shop();
     assert_eq!([&again["gaps"], &again["rows"]], [&json!([]), &json!({})]);
     assert_says(
@@ -161,6 +168,7 @@ fn statements_timers_and_exports_survive_a_successor() {
             &format!("data export --shop TEA --dir {}", cluster.path("new")),
         )
     });
+
     assert!(partial["opening_error"].is_string(), "{partial}");
     assert_eq!(partial["rows"]["movements"], 2);
     assert!(completed["opening_error"].is_null(), "{completed}");
@@ -206,6 +214,7 @@ fn statements_timers_and_exports_survive_a_successor() {
         &format!("points balance --member 7 --member-secret {secret}"),
     );
     assert_eq!(card["balance"], "70");
+
     scene.gets(
         shop,
         &format!("points award --member 9 --points 5 --reference later --member-secret {secret}"),

@@ -10,14 +10,15 @@ use super::assets::{User, assert_says};
 use super::points::{up_in_production, words};
 use super::*;
 
+/// Returns the balance and the debt on a member's card.
 pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
     let card = cluster.json(&["points", "balance", "--key", &shop.key, "--member", member]);
     let number = |name: &str| card[name].as_str().unwrap().parse().unwrap();
     (number("balance"), number("debt"))
 }
 
-/// Kills an import and a validator once some rows are recorded, and then imports the file twice more. Returns the
-/// totals of the file, and those of the merchant's points.
+/// Kills an import and a validator once some rows are recorded, and then imports the file twice
+/// more. Returns the last import's totals and the output of `points show`.
 fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Value, Value) {
     let import = [&["points", "import", "--key", &shop.key], options].concat();
     let mut first = cluster.spawn(&import);
@@ -29,6 +30,7 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
     );
     first.kill().unwrap();
     first.wait().unwrap();
+
     let second = std::thread::scope(|scope| {
         let second = scope.spawn(|| cluster.json(&import));
         cluster.devnet("kill", "validator-2", &[]);
@@ -38,6 +40,7 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
         second["recorded"] != 0 && second["already_recorded"] != 0,
         "the kill was not midway: {second}"
     );
+
     let third = cluster.json(&import);
     assert_eq!(third["recorded"], 0);
     (third, cluster.json(&words("points show TEA")))
@@ -48,6 +51,7 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
 fn an_import_counts_once_despite_kills() {
     let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
+
     let mut text = "Reference;Member;Amount\r\n".to_string();
     let mut nets = [0i64; 50];
     for row in 0..8000i64 {
@@ -57,6 +61,7 @@ fn an_import_counts_once_despite_kills() {
         nets[member as usize] += pounds;
     }
     let file = cluster.write("sales.csv", text.as_bytes());
+
     let import = |file: &str, per| shop.fails(cluster, &["points", "import", file, "--per", per]);
     assert_says(
         &import(
@@ -86,6 +91,7 @@ fn an_import_counts_once_despite_kills() {
             (net.max(0), (-net).max(0))
         );
     }
+
     assert_says(
         &import(
             &cluster.write("start.csv", b"reference,member,amount\nR0,M0,-50.99"),
@@ -101,6 +107,7 @@ fn real_year_of_invoices_is_imported_despite_kills() {
     let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else {
         return;
     };
+
     let cluster = &up_in_production(&["1", "--explorer"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
@@ -125,6 +132,7 @@ fn real_year_of_invoices_is_imported_despite_kills() {
         [&page["supply"]["amount"], &page["customer_debts"]["amount"]],
         ["8306446", "13207"]
     );
+
     let access = format!(
         "export WMALL_TOKEN=$(cat {}) WMALL_CA={}\n",
         cluster.path("net/parties/merchant-1/rpc.token"),
@@ -182,6 +190,7 @@ impl Connector {
                 &secret,
             ])
             .args(options);
+
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap())
@@ -205,6 +214,7 @@ impl Connector {
                 .unwrap(),
             body.len()
         );
+
         let mut stream = std::net::TcpStream::connect(&self.1).unwrap();
         let mut status = [0; 12];
         stream
@@ -233,6 +243,7 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     );
     let connector = Connector::start(cluster, &shop);
     let sale = |reference: &str, amount: Value| json!({ "reference": reference, "member": 7, "amount": amount });
+
     VALIDATORS[2..]
         .iter()
         .for_each(|name| cluster.devnet("kill", name, &[]));
@@ -248,6 +259,7 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     ] {
         assert_eq!(connector.post(SECRET, &body), status, "{body}");
     }
+
     std::thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
@@ -258,6 +270,7 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
         }
     });
     connector.wait_for_health(&[" 503 ", "is not final"]);
+
     drop(connector);
     VALIDATORS[2..]
         .iter()
@@ -270,6 +283,7 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     wait_until("the sales are recorded once", LONG, || {
         card(cluster, &shop, "7") == (5 - 2 + 20, 0)
     });
+
     let rejected = std::fs::read_dir(cluster.path("queue/rejected"))
         .unwrap()
         .next()
@@ -289,6 +303,7 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
         accepted = listener.accept().ok();
         accepted.is_some()
     });
+
     let (mut stream, _) = accepted.unwrap();
     let mut request = Vec::new();
     BufReader::new(&stream)
@@ -299,6 +314,7 @@ fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
         "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
     )
     .unwrap();
+
     let (head, body) = std::str::from_utf8(&request)
         .unwrap()
         .split_once("\r\n\r\n")
@@ -326,8 +342,10 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
         )
     };
     let run = |command: &str| cluster.json(&[&words(command)[..], &["--key", &shop.key]].concat());
+
     let opening = with_file("connector opening", "member,points\n1,100\n2,-5\n");
     assert_eq!([(); 2].map(|()| run(&opening)["recorded"].clone()), [2, 0]);
+
     let till = User::new(cluster, "till");
     shop.sends(
         cluster,
@@ -338,6 +356,7 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     );
     let secret = cluster.path("member.secret");
     cluster.run(&["points", "secret", "--key", &shop.key, "-O", &secret]);
+
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let options = format!(
         "--profile woocommerce --merchant TEA --member-secret {secret} --notify-url http://{} --members {}",
@@ -346,12 +365,13 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     );
     let connector = Connector::start_with(cluster, &till, &words(&options));
 
-    // A receipt with a redemption also earns, and rejected rows block no other.
+    // A receipt with a redemption also earns points, and rejected rows do not block other rows.
     shop.sends(
         cluster,
         &words("points redeem --member 1 --points 10 --reference R3"),
     );
     assert_eq!(receive_notice(&listener, 500)["reference"], "R3");
+
     drop(connector);
     shop.sends(
         cluster,
@@ -364,6 +384,7 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
             "2 bad rows",
         );
     }
+
     // A notice that the killed connector had begun may wait in the listener's backlog.
     while listener.accept().is_ok() {}
     let connector = Connector::start_with(cluster, &till, &words(&options));
@@ -397,6 +418,7 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     wait_until("the orders are recorded", LONG, || {
         card(cluster, &shop, "7") == (20, 0)
     });
+
     assert_eq!(
         run(&with_file(
             "connector compare",
@@ -423,6 +445,7 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     alice.sends(cluster, &words("points link accept TEA"));
     alice.sends(cluster, &words("exchange convert TEA NOODLE --points 8"));
     assert_eq!(notice(), json!(["sold", "8", "2", true]));
+
     let bill = wmall_chain_runtime::bills::Bill {
         merchant: User::of_devnet(cluster, "merchant-2").id(),
         reference: "b".into(),

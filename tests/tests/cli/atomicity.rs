@@ -21,6 +21,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 fn commands_are_whole() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
+
     two_gets_into_one_file(&cluster);
     a_get_that_is_ended_leaves_nothing(&cluster);
     what_is_no_plain_file_stays_what_it_is(&cluster);
@@ -54,10 +55,12 @@ fn two_gets_into_one_file(cluster: &Cluster) {
         let file = cluster.write("in", content);
         cluster.put(&file, &[name]);
     }
+
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("out").display().to_string();
     let own = folder.path().join("out.part");
     std::fs::write(&own, "the user's own").unwrap();
+
     for _ in 0..3 {
         let mut gets =
             ["b/one", "b/two", "b/one"].map(|name| cluster.spawn(&["get", name, "-O", &out]));
@@ -67,6 +70,7 @@ fn two_gets_into_one_file(cluster: &Cluster) {
         let got = std::fs::read(&out).unwrap();
         assert!(contents.contains(&got), "{} bytes of both", got.len());
     }
+
     assert_eq!(std::fs::read(&own).unwrap(), b"the user's own");
     assert_eq!(hidden(folder.path()), [""; 0]);
 }
@@ -77,6 +81,7 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
     let data = ["data-1", "data-2", "data-3"];
     data.iter()
         .for_each(|node| cluster.signal(node, Signal::STOP));
+
     for signal in [Signal::TERM, Signal::INT] {
         let mut get = cluster.spawn(&["get", "b/one", "-O", &out]);
         wait_until("the get has begun its file", LIMIT, || {
@@ -91,9 +96,11 @@ fn a_get_that_is_ended_leaves_nothing(cluster: &Cluster) {
         );
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
     }
+
     data.iter()
         .for_each(|node| cluster.signal(node, Signal::CONT));
     cluster.run(&["get", "b/one", "-O", &out]);
+
     // An error also leaves no temporary file, and keeps the existing file.
     let before = std::fs::read(&out).unwrap();
     cluster
@@ -116,6 +123,7 @@ fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
             .unwrap()
             .success()
     );
+
     let path = pipe.display().to_string();
     let mut get = cluster.spawn(&["get", "b/two", "-O", &path]);
     let mut got = Vec::new();
@@ -126,6 +134,7 @@ fn what_is_no_plain_file_stays_what_it_is(cluster: &Cluster) {
     assert_eq!(exit_of(&mut get), 0);
     assert!(got == bytes(2, 7 << 20));
     assert!(std::fs::metadata(&pipe).unwrap().file_type().is_fifo());
+
     // The same holds for a snapshot, which is verified before any of it is written to the pipe.
     let mut save = cluster.spawn(&["meta", "snapshot", "save", &path]);
     let kept = folder.path().join("kept");
@@ -158,9 +167,11 @@ fn nobody_reads_any_more(cluster: &Cluster) {
         drop(stdout);
     }
     assert_eq!(exit_of(&mut follow), 141);
+
     let mut quiet = cluster.spawn(&["events", "-f", "--first", "1000000"]);
     drop(quiet.stdout.take());
     assert_eq!(exit_of(&mut quiet), 141);
+
     let mut get = cluster.spawn(&["get", "b/one", "-O", "-"]);
     let mut first = [0; 10];
     let mut stdout = get.stdout.take().unwrap();
@@ -183,6 +194,7 @@ fn make_trash(cluster: &Cluster, rounds: usize) {
         let config = ClientConfig::load(std::path::Path::new(&cluster.config())).unwrap();
         let store = Client::connect(&config).await.unwrap();
         let bucket = BucketName::new("many").unwrap();
+
         let mut tasks = tokio::task::JoinSet::new();
         for task in 0..16 {
             let store = store.clone();
@@ -203,6 +215,7 @@ fn make_trash(cluster: &Cluster, rounds: usize) {
                 }
             });
         }
+
         while let Some(joined) = tasks.join_next().await {
             joined.unwrap();
         }
@@ -229,6 +242,7 @@ fn listings_reach_their_end(cluster: &Cluster) {
     let removed = cluster.json(&["ls", "many", "--removed"]);
     let removed = removed.as_array().unwrap();
     assert_eq!(removed.len(), 1120);
+
     // A truncated listing says so, and shows how to continue.
     let config = cluster.config();
     let page = |options: &[&str]| {
@@ -250,6 +264,7 @@ fn listings_reach_their_end(cluster: &Cluster) {
             String::from_utf8_lossy(&output.stderr).into_owned(),
         )
     };
+
     let (first, said) = page(&["--limit", "1010"]);
     assert!(first == removed[..1010]);
     let last = &removed[1009];
@@ -259,9 +274,11 @@ fn listings_reach_their_end(cluster: &Cluster) {
         said.contains(&format!("--after \"{name}\" --former {version}")),
         "{said}"
     );
+
     let (rest, said) = page(&["--after", name, "--former", &version]);
     assert!(rest == removed[1010..]);
     assert_eq!(said, "");
+
     // A name may look like an option.
     let file = cluster.write("in", b"x");
     for name in ["--help", "-q", "z"] {
@@ -292,17 +309,20 @@ fn a_bucket_that_holds_objects_keeps_its_trash(cluster: &Cluster) {
             .len(),
         1120
     );
+
     for name in ["--help", "-q", "z"] {
         cluster.run(&["rm", &format!("many/{name}")]);
     }
     cluster
         .fails(&["bucket", "rm", "many"])
         .expect(1, "not_empty");
+
     cluster.run(&["bucket", "rm", "many", "--purge"]);
     cluster
         .fails(&["ls", "many", "--removed"])
         .expect(1, "not_found");
     cluster.wait_status("all of it is gone", LIMIT, |s| s["trash"] == 0);
+
     cluster.run(&["bucket", "create", "many"]);
     assert_eq!(
         cluster
@@ -321,6 +341,7 @@ fn who_is_revoked_is_found_by_the_name(cluster: &Cluster) {
     cluster
         .fails(&["node", "revoke", "admin"])
         .expect(1, "bad_request");
+
     cluster.run(&[
         "node", "token", "create", "--role", "client", "--name", "alice",
     ]);
@@ -337,6 +358,7 @@ fn who_is_revoked_is_found_by_the_name(cluster: &Cluster) {
         0,
         "nor does a token help her"
     );
+
     let offline = ["node", "revoke", "offline", "--role", "admin"];
     assert_eq!(cluster.run(&offline), "revoked: admin offline\n");
 }
@@ -346,6 +368,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
     nodes
         .iter()
         .for_each(|node| cluster.devnet("stop", node, &[]));
+
     let net = cluster.folder().display().to_string();
     let start = |node: &str| {
         let mut command = Command::new(binary());
@@ -358,6 +381,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
             .spawn()
             .unwrap()
     };
+
     let mut starts = nodes.map(start);
     // Start one of them twice: only one attempt may succeed.
     let mut again = start("data-1");
@@ -368,6 +392,7 @@ fn nodes_that_start_at_once_are_all_known(cluster: &Cluster) {
         (0, 0, 1),
         "{exits:?} {twice:?}"
     );
+
     let all = cluster.processes();
     assert!(all.iter().all(|n| n["running"] == true), "{all:?}");
 }
@@ -385,11 +410,13 @@ fn a_put_whose_process_was_stopped_goes_on() {
             .unwrap()
             .any(|segment| segment.unwrap().metadata().unwrap().len() > 4 << 20)
     });
+
     let pid = Pid::from_child(&put);
     kill_process(pid, Signal::STOP).unwrap();
     assert_eq!(put.try_wait().unwrap(), None, "it was not done before");
     std::thread::sleep(Duration::from_secs(50));
     kill_process(pid, Signal::CONT).unwrap();
+
     let mut cid = String::new();
     put.stdout.take().unwrap().read_to_string(&mut cid).unwrap();
     let mut said = String::new();

@@ -10,6 +10,7 @@ use wmall_tests::{Cluster, bytes, wait_until, wmall, wmall_fails};
 fn wrong_names_and_numbers() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let file = cluster.write("in", &bytes(1, 1000));
+
     let unknown = "0".repeat(64);
     cluster
         .fails(&["get", &unknown, "-O", "-"])
@@ -30,6 +31,7 @@ fn wrong_names_and_numbers() {
     cluster
         .fails(&["node", "show", "data-9"])
         .expect(1, "not_found");
+
     for malformed in ["nonsense", "bafkqaaa", ""] {
         assert_eq!(cluster.fails(&["get", malformed]).exit, 2, "{malformed}");
     }
@@ -42,6 +44,7 @@ fn wrong_names_and_numbers() {
         "{}",
         chunk_cid.stderr
     );
+
     for size in ["1K", "65535", "17M", "99G"] {
         cluster
             .fails(&["put", &file, "--chunk-size", size])
@@ -53,6 +56,7 @@ fn wrong_names_and_numbers() {
     cluster
         .fails(&["put", &file, "--pool", "none"])
         .expect(1, "not_found");
+
     cluster
         .fails(&["pool", "create", "wide", "--scheme", "4x"])
         .expect(1, "too_few_nodes");
@@ -65,6 +69,7 @@ fn wrong_names_and_numbers() {
             .exit,
         2
     );
+
     cluster.run(&[
         "pool", "create", "large", "--scheme", "3x", "--pgs", "65536",
     ]);
@@ -76,6 +81,7 @@ fn wrong_names_and_numbers() {
     cluster
         .fails(&["pool", "create", "3x", "--scheme", "3x"])
         .expect(1, "already_exists");
+
     cluster.run(&["bucket", "create", "b", "--pool", "3x"]);
     cluster
         .fails(&["bucket", "create", "b", "--pool", "3x"])
@@ -90,11 +96,13 @@ fn wrong_names_and_numbers() {
         2
     );
     assert_eq!(cluster.fails(&["put", &file, "b/a\u{7}b"]).exit, 2);
+
     // With several pools, the first is the default.
     cluster.run(&["pool", "create", "2x", "--scheme", "2x", "--pgs", "64"]);
     let cid = cluster.put(&file, &["--ack", "all"]);
     assert_eq!(cluster.json(&["verify", &cid, "--deep"])["pieces_good"], 3);
     cluster.put(&file, &["--pool", "2x"]);
+
     let status = cluster.json(&["status"]);
     assert_eq!(
         (&status["files"], &status["objects"]),
@@ -108,6 +116,7 @@ fn wrong_names_and_numbers() {
 fn who_may_not_and_who_cannot() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let file = cluster.write("in", &bytes(2, 1000));
+
     // A client can do nothing until it is granted scopes. Then it can write and read, but not administer.
     let client = cluster.config_for("identities/client");
     wmall_fails(&["--config", &client, "-q", "put", &file]).expect(77, "denied");
@@ -118,9 +127,11 @@ fn who_may_not_and_who_cannot() {
             .success()
     );
     wmall_fails(&["--config", &client, "bucket", "create", "b"]).expect(77, "denied");
+
     // A data node's certificate cannot be used as a client's.
     let data = cluster.config_for("nodes/data-1/identity");
     wmall_fails(&["--config", &data, "put", &file]).expect(77, "denied");
+
     // An identity from another cluster is rejected.
     let other = cluster.path("other");
     let init = [
@@ -146,6 +157,7 @@ fn configurations_and_folders() {
         .display()
         .to_string();
     let data_config = node("data-1", "data-node.toml").display().to_string();
+
     assert!(
         wmall(&["--config", &meta_config, "metadata-node", "check-config"])
             .status
@@ -156,8 +168,10 @@ fn configurations_and_folders() {
             .status
             .success()
     );
+
     wmall_fails(&["--config", "/no/such.toml", "status"]).expect(78, "bad_config");
     wmall_fails(&["--config", "/no/such.toml", "data-node", "run"]).expect(78, "bad_config");
+
     let text = std::fs::read_to_string(&data_config).unwrap();
     let wrong = cluster.write(
         "wrong.toml",
@@ -171,6 +185,7 @@ fn configurations_and_folders() {
         "line {line}: {}",
         failed.stderr
     );
+
     let weightless = cluster.write(
         "weightless.toml",
         text.replace("{ name", "{ weight = 0, name").as_bytes(),
@@ -181,6 +196,7 @@ fn configurations_and_folders() {
         "{}",
         failed.stderr
     );
+
     let none = cluster.write(
         "none.toml",
         text.replace("{ name", "{ weigth = 1, name").as_bytes(),
@@ -188,6 +204,7 @@ fn configurations_and_folders() {
     let failed = wmall_fails(&["--config", &none, "data-node", "run"]);
     failed.expect(78, "bad_config");
     assert!(failed.stderr.contains("weigth"), "{}", failed.stderr);
+
     let twice = cluster.write(
         "twice.toml",
         format!("name = \"data-9\"\n{text}").as_bytes(),
@@ -201,6 +218,7 @@ fn configurations_and_folders() {
         "{}",
         failed.stderr
     );
+
     // A wildcard address can be bound, but cannot be advertised to other nodes.
     for (config, role) in [(&data_config, "data-node"), (&meta_config, "metadata-node")] {
         let mut table: toml::Table = std::fs::read_to_string(config).unwrap().parse().unwrap();
@@ -211,6 +229,7 @@ fn configurations_and_folders() {
             .get_mut("members")
             .into_iter()
             .for_each(|members| members[0]["address"] = "0.0.0.0:7400".into());
+
         let wildcard = cluster.write("wildcard.toml", table.to_string().as_bytes());
         let failed = wmall_fails(&["--config", &wildcard, role, "check-config"]);
         assert!(
@@ -222,6 +241,7 @@ fn configurations_and_folders() {
             failed.stderr
         );
     }
+
     // Start a second process on the same data directories, then one on a port that is in use.
     let failed = wmall_fails(&["--config", &data_config, "data-node", "run"]);
     assert!(
@@ -235,6 +255,7 @@ fn configurations_and_folders() {
         "{}",
         failed.stderr
     );
+
     let elsewhere = node("data-1", "elsewhere.toml").display().to_string();
     let text = text.replace(
         "path = \"disk-1\"",
@@ -247,6 +268,7 @@ fn configurations_and_folders() {
         "not formatted: {}",
         failed.stderr
     );
+
     assert!(
         wmall(&["--config", &elsewhere, "data-node", "init"])
             .status
@@ -258,13 +280,16 @@ fn configurations_and_folders() {
         "port in use: {}",
         failed.stderr
     );
+
     // A data directory can be initialized only once.
     let failed = wmall_fails(&["--config", &meta_config, "metadata-node", "init"]);
     assert!(failed.stderr.contains("not empty"), "{}", failed.stderr);
+
     let net = cluster.folder().display().to_string();
     wmall_fails(&["devnet", "up", "--dir", &net]).expect(1, "devnet");
     wmall_fails(&["devnet", "kill", "data-9", "--dir", &net]).expect(1, "devnet");
     wmall_fails(&["devnet", "start", "data-1", "--dir", &net]).expect(1, "devnet");
+
     cluster.devnet("kill", "metadata-1", &[]);
     let alone = wmall_fails(&["devnet", "start", "metadata-1", "--wipe", "--dir", &net]);
     assert_eq!(
@@ -281,6 +306,7 @@ fn a_file_that_changes_while_it_is_read() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let file = cluster.write("big", &bytes(8, 400 << 20));
+
     let mut put = cluster.spawn(&["put", &file, "b/big"]);
     let mut writer = std::fs::OpenOptions::new()
         .append(true)
@@ -290,6 +316,7 @@ fn a_file_that_changes_while_it_is_read() {
         writer.write_all(b"more").unwrap();
         put.try_wait().unwrap().is_some()
     });
+
     let output = put.wait_with_output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
@@ -310,6 +337,7 @@ fn unreachable_within_the_deadline() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     let file = cluster.write("in", &bytes(3, 100_000));
     let cid = cluster.put(&file, &[]);
+
     // One of three is not a majority. Writes and linearizable reads fail, but gets by CID work, since they
     // are self-verifying.
     cluster.devnet("kill", "metadata-2", &[]);
@@ -319,6 +347,7 @@ fn unreachable_within_the_deadline() {
         .fails(&["--timeout", "12s", "bucket", "create", "b"])
         .expect(69, "no_quorum");
     cluster.assert_content(&cid, &bytes(3, 100_000));
+
     cluster.devnet("kill", "metadata-1", &[]);
     let started = Instant::now();
     cluster
@@ -331,6 +360,7 @@ fn unreachable_within_the_deadline() {
         started.elapsed() < Duration::from_secs(20),
         "the deadline is kept, with room for slow machines"
     );
+
     for i in 1..=3 {
         cluster.devnet("start", &format!("metadata-{i}"), &[]);
     }
@@ -347,9 +377,11 @@ fn a_member_that_is_behind_proves_no_pool_to_be_missing() {
         .iter()
         .for_each(|member| cluster.devnet("stop", member, &[]));
     cluster.devnet("start", "metadata-1", &[]);
+
     let file = cluster.write("in", b"x");
     let failed = cluster.fails(&["--timeout", "5s", "put", &file, "--pool", "new"]);
     assert_eq!(failed.exit, 69, "{failed:?}");
+
     cluster.devnet("start", "metadata-2", &[]);
     cluster.put(&file, &["--pool", "new"]);
     cluster

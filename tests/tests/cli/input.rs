@@ -56,6 +56,7 @@ fn prefixes_directories_and_units_mean_what_people_expect() {
                 .contains(&format!("stored b/main/{name}"))
         );
     }
+
     cluster.run(&["get", "b/main/one", "-O", &cluster.path("new/")]);
     cluster.run(&["get", "b/main/two", "-O", &cluster.path("new")]);
     for name in ["one", "two"] {
@@ -95,6 +96,7 @@ fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
     let cluster = small_cluster();
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("stop", "metadata-1", &[]);
+
     let cases = [
         ("data-1", "name = \"data-1\"", "name = \"data-9\""),
         ("data-1", "path = \"disk-1\"", "path = \"unmounted\""),
@@ -117,11 +119,13 @@ fn check_config_rejects_what_run_rejects_and_config_show_names_the_value() {
             role,
             "check-config",
         ]));
+
         assert!(text.contains(good), "{text}");
         let edited = path.with_file_name("edited.toml").display().to_string();
         fs::write(&edited, text.replace(good, bad)).unwrap();
         wmall_fails(&["--config", &edited, role, "check-config"]).expect(78, "bad_config");
     }
+
     let path = cluster.node_config("data-1");
     fs::write(
         &path,
@@ -159,12 +163,14 @@ fn the_opentelemetry_variables_are_honoured() {
                 .unwrap(),
         )
     };
+
     put(&[("OTEL_TRACES_EXPORTER", "none")]);
     let https = collector.address().replace("http:", "https:");
     assert!(
         put(&[("OTEL_EXPORTER_OTLP_ENDPOINT", &https)]).contains("cannot be sent over https://")
     );
     assert!(collector.spans().is_empty());
+
     put(&[("OTEL_SERVICE_NAME", "loader")]);
     assert_eq!(
         collector
@@ -250,12 +256,14 @@ fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
             .contains("0.07 POINTS, but the balance is 0.05"),
         "{simulated:?}"
     );
+
     let large = cluster.write("large", &bytes(1, 70_000));
     assert!(
         fails(&["chain", "record", "--key", &key, "--topic", "t", &large])
             .stderr
             .contains("65536 bytes")
     );
+
     let history = || {
         cluster
             .json(&["chain", "history", &payer])
@@ -302,6 +310,7 @@ fn council_drafts_are_checked_explained_and_independent() {
     let seats = cluster.json(&["chain", "seats"]);
     let leaving = seats["seats"][0]["key"].as_str().unwrap();
     let council = |args: &[&str]| cluster.json(&[&["chain", "council"], args].concat());
+
     for invalid in [
         ["parameters", "--set", "max_batches=0"],
         ["seats", "--remove", leaving],
@@ -350,6 +359,7 @@ fn council_drafts_are_checked_explained_and_independent() {
             &outsider,
         ])
         .expect(2, "usage");
+
     council(&["parameters", "--set", "max_batches=32", "--out", &first]);
     council(&[
         "parameters",
@@ -358,6 +368,7 @@ fn council_drafts_are_checked_explained_and_independent() {
         "--out",
         &second,
     ]);
+
     cluster
         .fails(&["chain", "council", "sign", "--key", &outsider, &first])
         .expect(1, "not_on_council");
@@ -367,6 +378,7 @@ fn council_drafts_are_checked_explained_and_independent() {
             .contains("expires 20")
     );
     rejected_drafts_stay_unsigned(&cluster, &member, &first);
+
     for draft in [&second, &first] {
         let signed = council(&["sign", "--key", &member, draft]);
         assert_eq!(signed["signed_by"], signed["council"]);
@@ -375,6 +387,7 @@ fn council_drafts_are_checked_explained_and_independent() {
             0
         );
     }
+
     crate::chain::assets::decide(&cluster, &["seats"]);
     cluster.wait_answer(
         &["chain", "council", "parameters"],
@@ -407,6 +420,7 @@ fn rejected_drafts_stay_unsigned(cluster: &Cluster, member: &str, decision: &str
             }),
         )
     };
+
     for (command, unsigned) in [
         (
             "council",
@@ -433,6 +447,7 @@ fn rejected_drafts_stay_unsigned(cluster: &Cluster, member: &str, decision: &str
             .expect(2, "usage");
         assert_eq!(std::fs::read(&file).unwrap(), before);
     }
+
     assert!(
         cluster
             .run(&["chain", "draft", "show", &save(charging)])

@@ -57,15 +57,18 @@ fn wrong_bytes_of_shards_reach_no_reader_and_lead_to_quarantine() {
 fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
     let cluster = cluster(data, scheme);
     let files = put_some(&cluster, 1);
+
     let _liar = liar(&cluster, "data-2", &["wrong-bytes"]);
     for _ in 0..3 {
         for (cid, content) in &files {
             cluster.assert_content(cid, content);
         }
     }
+
     let quarantined = |s: &Value| node(s, "data-2")["disks"][0]["quarantined"] == true;
     cluster.wait_status("it is in quarantine", LONG, quarantined);
-    // Its pieces are rebuilt elsewhere, although it still reports itself healthy.
+
+    // The Byzantine node's pieces are rebuilt elsewhere, although it still reports itself healthy.
     let empty = |s: &Value| node(s, "data-2")["disks"][0]["slots"] == 0;
     cluster.wait_status("it is replaced", LONG, |s| empty(s) && all_stable(s));
     assert!(cluster.run(&["events"]).contains("disk_quarantined"));
@@ -78,10 +81,12 @@ fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
             .any(|f| f["code"] == "DISKS_QUARANTINED"),
         "{findings}"
     );
+
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
         assert_eq!(cluster.json(&["verify", cid, "--deep"])["pieces_bad"], 0);
     }
+
     // The honest nodes were challenged just as often, and none is quarantined.
     let status = cluster.json(&["status"]);
     let honest = status["nodes"]
@@ -95,6 +100,7 @@ fn wrong_bytes_are_found_out(data: &str, scheme: &str) {
             .all(|d| d["quarantined"] == false),
         "{status}"
     );
+
     cluster.run(&["disk", "release", "data-2/disk-1"]);
     cluster
         .fails(&["disk", "release", "data-1/disk-1"])
@@ -116,6 +122,7 @@ fn who_withholds_shards_is_found_out() {
 fn withholding_is_found_out(data: &str, scheme: &str) {
     let cluster = cluster(data, scheme);
     let files = put_some(&cluster, 11);
+
     let _liar = liar(&cluster, "data-4", &["withhold"]);
     let quarantined = |s: &Value| node(s, "data-4")["disks"][0]["quarantined"] == true;
     cluster.wait_status("it is in quarantine", LONG, quarantined);
@@ -135,6 +142,7 @@ fn false_promises_are_found_out(data: &str, scheme: &str) {
     cluster.run(&["pool", "create", "p", "--scheme", scheme, "--pgs", "16"]);
     let put = |seeds| cluster.put_files(seeds, 2 << 20, &["--pool", "p", "--chunk-size", "64K"]);
     let mut files = put(1..2);
+
     {
         let _liar = liar(&cluster, "data-3", &["false-receipts"]);
         files.extend(put(2..8));
@@ -145,6 +153,7 @@ fn false_promises_are_found_out(data: &str, scheme: &str) {
             "they are believed"
         );
     }
+
     cluster.devnet("start", "data-3", &[]);
     cluster.reconfigure("data-3", |config| {
         config.insert("compare_every".into(), "20ms".into());
@@ -187,15 +196,18 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
         .unwrap()
         .insert("weight".into(), 1_000_000.into());
     std::fs::write(&config, changed.to_string()).unwrap();
+
     let before = cluster.json(&["status"]);
     let _liar = liar(&cluster, "data-3", &["full"]);
     cluster.wait_status("it says so", LONG, |s| {
         status::disk(s, "data-3", "disk-1")["writable"] == false
     });
+
     let files = cluster.put_files(1..5, 2 << 20, &["--chunk-size", "128K"]);
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
+
     let after = cluster.json(&["status"]);
     assert_eq!(after["capacity"]["level"], "safe", "{after}");
     let ratio = after["capacity"]["ratio_ppm"].as_u64().unwrap();
@@ -203,6 +215,7 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
         ratio <= 250_000,
         "a fifth of the cluster says to be full: {after}"
     );
+
     let disk = status::disk(&after, "data-3", "disk-1");
     assert_eq!(
         (&disk["weight"], &disk["waiting_weight"]),
@@ -218,11 +231,13 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
         (&byzantine["zone"], &byzantine["waiting_zone"]),
         (&node(&before, "data-3")["zone"], &"elsewhere".into())
     );
+
     let findings = cluster.json_any(&["health"]).to_string();
     assert!(
         findings.contains("LAYOUT_WAITING") && findings.contains("requests 1000000"),
         "{findings}"
     );
+
     // Accepting the request only stages it, so the operator sees the effect first.
     let staged = cluster.json(&["layout", "accept", "data-3"]);
     let of_liar = staged["disks"]
@@ -235,6 +250,7 @@ fn who_claims_to_be_full_and_heavy_stops_nobody_and_draws_nothing() {
         (&of_liar["draft_weight"], &of_liar["draft_zone"]),
         (&1_000_000.into(), &"elsewhere".into())
     );
+
     cluster.run(&["layout", "revert"]);
     cluster
         .fails(&["layout", "accept", "data-1"])

@@ -52,6 +52,7 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
             "{verb} leaves the folder alone"
         );
     }
+
     // A deliberate reformat succeeds, even after an interrupted first attempt.
     fs::write(disk.join("disk.json.new"), "{").unwrap();
     let made = wmall(&[
@@ -68,6 +69,7 @@ fn idle_connections_and_missing_mounts_fail_no_disk() {
         String::from_utf8_lossy(&made.stderr)
     );
     assert!(disk.join("disk.json").exists() && !disk.join("disk.json.new").exists());
+
     // The disk was only unmounted after all, and returns with its data.
     fs::remove_dir_all(&disk).unwrap();
     fs::rename(&aside, &disk).unwrap();

@@ -12,6 +12,7 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
     let content = bytes(1, 20 << 20);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all", "--chunk-size", "1M"]);
+
     for (a, b) in [
         (1, 2),
         (1, 3),
@@ -32,6 +33,7 @@ fn any_two_of_five_data_nodes_may_go_after_ack_all() {
         cluster.devnet("start", &a, &[]);
         cluster.devnet("start", &b, &[]);
     }
+
     // 20 chunks, plus one for the manifest.
     cluster.wait_status("all chunks stable again", Duration::from_secs(30), |s| {
         s["chunks"]["stable"] == 21 && s["chunks"]["warning"] == 0
@@ -51,6 +53,7 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
         out.write_all(&block).unwrap();
     }
     out.into_inner().unwrap().sync_all().unwrap();
+
     let leader = cluster.leader();
     let mut put = cluster.spawn(&["put", &path]);
     // Wait until the put is well under way: the node has started its second segment.
@@ -65,8 +68,10 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
     wait_until("the put is under way", Duration::from_secs(60), || {
         taken("data-2") >= 2
     });
+
     cluster.devnet("kill", "data-2", &[]);
     cluster.devnet("kill", &leader, &[]);
+
     let started = Instant::now();
     let status = put.wait().unwrap();
     let mut text = (String::new(), String::new());
@@ -87,6 +92,7 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
         text.1
     );
     let cid = text.0.trim();
+
     // Until the node is marked unresponsive, `verify` would still ask it for pieces.
     cluster.wait_status("the dead one is missed", Duration::from_secs(30), |s| {
         s["nodes"]
@@ -96,11 +102,13 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
             .any(|n| n["name"] == "data-2" && n["state"] != "up")
     });
     cluster.run(&["verify", cid]);
+
     let out = cluster.path("out");
     cluster.run(&["get", cid, "-O", &out]);
     let mut back = blake3::Hasher::new();
     std::io::copy(&mut std::fs::File::open(&out).unwrap(), &mut back).unwrap();
     assert_eq!(back.finalize(), hasher.finalize());
+
     // The node that missed writes backfills them automatically once it is back.
     cluster.devnet("start", "data-2", &[]);
     cluster.devnet("start", &leader, &[]);
@@ -114,6 +122,7 @@ fn a_gibibyte_survives_the_leader_and_a_data_node_dying_under_it() {
 fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
     let cluster = Cluster::up();
     cluster.run(&["bucket", "create", "b"]);
+
     let mut stored = Vec::new();
     for round in 0..3u64 {
         for i in 0..6u64 {
@@ -121,6 +130,7 @@ fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
             let file = cluster.write("in", &content);
             stored.push((cluster.put(&file, &[&format!("b/{round}-{i}")]), content));
         }
+
         for node in cluster.nodes() {
             cluster.devnet("kill", &node, &[]);
         }
@@ -133,10 +143,12 @@ fn everything_killed_at_once_comes_up_with_all_that_was_acknowledged() {
                 .iter()
                 .all(|n| n["state"] == "up" && n["silent_ms"].is_number())
         });
+
         for (cid, content) in &stored {
             cluster.assert_content(cid, content);
         }
     }
+
     assert_eq!(
         cluster.json(&["bucket", "show", "b"])[0]["objects"],
         stored.len()
@@ -172,12 +184,14 @@ fn a_wiped_data_node_is_filled_again_and_counted_only_then() {
     let content = bytes(4, 24 << 20);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all", "--chunk-size", "256K"]);
+
     cluster.wipe("data-3");
     cluster.wait_status("filled", Duration::from_secs(60), |s| {
         let node = &s["nodes"].as_array().unwrap()[2]["disks"][0];
         s["chunks"]["stable"] == 97 && node["dirty_groups"] == 0 && node["pieces"] == 97
     });
     cluster.run(&["verify", &cid, "--deep"]);
+
     // With only the refilled node left, the file is still readable, so the node really has every piece.
     cluster.devnet("kill", "data-1", &[]);
     cluster.devnet("kill", "data-2", &[]);
@@ -191,6 +205,7 @@ fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
     let content = bytes(5, 200_000);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &["--ack", "all"]);
+
     // Flip a bit on two of the three disks while the nodes are running.
     for node in ["data-1", "data-2"] {
         let segment = cluster
@@ -212,6 +227,7 @@ fn a_rotten_piece_is_never_returned_and_is_healed_by_its_reader() {
         file.write_all(&[byte[0] ^ 1]).unwrap();
     }
     cluster.assert_content(&cid, &content);
+
     // A reader that finds a corrupt piece asks its node to verify it. The timing of the repair is
     // unspecified, but it must end with three good replicas.
     wait_until("three good pieces again", Duration::from_secs(30), || {

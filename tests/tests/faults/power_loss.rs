@@ -39,6 +39,7 @@ fn open(disk: &LoopDisk) -> (Journal, BTreeSet<u64>) {
         Ok(())
     })
     .unwrap();
+
     for &(number, segment, offset, length) in &found {
         let bytes = journal.read_vec(segment, offset, length as usize).unwrap();
         assert!(
@@ -64,12 +65,14 @@ fn write_until_it_fails(
     let cut_at = Instant::now() + after;
     let mut number = first;
     let mut cut = false;
+
     while journal.fenced().is_none() {
         if !cut && Instant::now() >= cut_at {
             powered.store(false, Ordering::SeqCst);
             disk.cut();
             cut = true;
         }
+
         // Some records are large enough to bypass the page cache.
         let length = (number as usize * 7919) % 30_000
             + if number.is_multiple_of(12) {
@@ -85,6 +88,7 @@ fn write_until_it_fails(
             cold: number.is_multiple_of(3),
             ..Record::default()
         };
+
         let noted = acknowledged.clone();
         let powered = powered.clone();
         let n = number;
@@ -94,16 +98,19 @@ fn write_until_it_fails(
             }
         });
         number += 1;
+
         // Wait now and then, so that some records are synced in groups and some alone.
         if number.is_multiple_of(5) {
             let _ = journal.append_and_wait(Vec::new());
         }
+
         // Retire old segments, from the front and from the middle.
         let segments = journal.segments();
         if segments.len() > 12 {
             let _ = journal.retire(segments[number as usize % 4]);
         }
     }
+
     let acknowledged = acknowledged.lock().unwrap();
     acknowledged.clone()
 }
@@ -114,6 +121,7 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
     if !is_root() {
         return;
     }
+
     let disk = LoopDisk::new(128);
     let cuts = std::env::var("WMALL_CUTS")
         .ok()
@@ -121,6 +129,7 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
         .unwrap_or(50u64);
     let mut first = 0;
     let mut total = 0;
+
     for cut in 0..cuts {
         let (journal, before) = open(&disk);
         // Start above every record number used so far.
@@ -129,10 +138,12 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
             write_until_it_fails(&journal, first, &disk, Duration::from_millis(cut * 13 % 70));
         let kept: BTreeSet<u64> = journal.segments().into_iter().collect();
         drop(journal);
+
         disk.restore();
         let (journal, after) = open(&disk);
         let there: BTreeSet<u64> = journal.segments().into_iter().collect();
         assert!(kept.is_subset(&there), "cut {cut}: segments are missing");
+
         // Records in retired segments are gone on purpose, so check only this round's newest records.
         let newest = written.iter().rev().take(20);
         for n in newest {
@@ -143,6 +154,7 @@ fn fifty_power_cuts_take_nothing_that_was_acknowledged() {
         }
         total += written.len();
     }
+
     assert!(total > 100, "{total} records in {cuts} cuts");
 }
 
@@ -154,11 +166,13 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     if !is_root() {
         return;
     }
+
     let cluster = Cluster::up_with(&["--data", "3", "--disk-bytes", "256M"]);
     let nodes = cluster.nodes();
     nodes
         .iter()
         .for_each(|node| cluster.devnet("stop", node, &[]));
+
     let disk = LoopDisk::new(1800);
     let there = cluster.folder().join("nodes");
     let here = disk.path().join("nodes");
@@ -180,12 +194,14 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     );
     std::fs::remove_dir_all(&there).unwrap();
     std::os::unix::fs::symlink(&here, &there).unwrap();
+
     // A clean stop records the new directories in the databases.
     for verb in ["start", "stop", "start"] {
         nodes
             .iter()
             .for_each(|node| cluster.devnet(verb, node, &[]));
     }
+
     cluster.run(&["bucket", "create", "b"]);
     // Every object moves soon after its upload, so the cuts interrupt moves too.
     cluster.run(&["pool", "create", "cold", "--scheme", "rs:2+1", "--pgs", "8"]);
@@ -200,6 +216,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
         "--rate",
         "500K",
     ]);
+
     let cuts = std::env::var("WMALL_CUTS")
         .ok()
         .and_then(|c| c.parse().ok())
@@ -224,8 +241,9 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
             })
             .collect();
         std::thread::sleep(Duration::from_millis(60 + cut * 197 % 700));
-        // Only puts that finished before the cut count: after a real one, no client would get an
-        // acknowledgement.
+
+        // Only puts that finished before the cut count: after a real power cut, no client would get
+        // an acknowledgement.
         let ended: Vec<bool> = putting
             .iter_mut()
             .map(|(_, _, child)| child.try_wait().unwrap().is_some_and(|s| s.success()))
@@ -243,6 +261,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
                 child.wait().unwrap();
             }
         }
+
         disk.restore();
         assert_eq!(wmall_tests::reboot::mark_rebooted(&here), nodes.len());
         nodes
@@ -253,6 +272,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
                 .iter()
                 .all(|path| !here.join(path).exists())
         );
+
         // Add one put that is not interrupted.
         let name = format!("b/quiet-{cut}");
         let content = bytes(cut * 10 + 9, 300_000);
@@ -271,6 +291,7 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
             cluster.assert_content(name, content);
         }
     }
+
     cluster.wait_status("all is stable", Duration::from_secs(60), |s| {
         s["tickets"] == 0 && s["chunks"]["warning"] == 0 && s["chunks"]["danger"] == 0
     });
@@ -290,6 +311,7 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     if !is_root() {
         return;
     }
+
     let options = [
         "--metadata",
         "1",
@@ -305,6 +327,7 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk-2"), 1 << 30);
     cluster.run(&["pool", "create", "two", "--scheme", "3x", "--pgs", "64"]);
     cluster.run(&["bucket", "create", "b", "--pool", "two", "--undelete", "0s"]);
+
     let second = |s: &serde_json::Value| s["nodes"][0]["disks"][1].clone();
     let mut stored = Vec::new();
     let deadline = Instant::now() + Duration::from_secs(120);
@@ -316,6 +339,7 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
         cluster.put(&file, &[&name, "--chunk-size", "1M"]);
         stored.push((name, content));
     }
+
     let full = second(&cluster.json(&["status"]));
     assert_eq!(
         full["failed"], false,
@@ -325,6 +349,7 @@ fn a_full_file_system_refuses_reads_on_and_recovers_by_deleting() {
     for (name, content) in &stored {
         cluster.assert_content(name, content);
     }
+
     let kept = stored.split_off(stored.len() * 3 / 4);
     for (name, _) in &stored {
         cluster.run(&["rm", name, "--purge"]);
@@ -354,10 +379,12 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
     if !is_root() {
         return;
     }
+
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--disk-bytes", "512M"]);
     let disk = LoopDisk::on_thin_ice(600, 140);
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk-2"), 256 << 20);
     cluster.run(&["pool", "create", "two", "--scheme", "3x", "--pgs", "64"]);
+
     // Write until the backing storage runs out.
     let mut stored = Vec::new();
     let failed = |status: &serde_json::Value| status["nodes"][0]["disks"][1]["failed"] == true;
@@ -371,6 +398,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
             content,
         ));
     }
+
     let status = cluster.json(&["status"]);
     assert!(
         status["summary"]
@@ -389,6 +417,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
         status["chunks"]["warning"].as_u64().unwrap() > 0,
         "its pieces do not count: {status}"
     );
+
     // The cluster keeps working, including that node's other disk.
     let content = bytes(999, 12 << 20);
     let file = cluster.write("in", &content);
@@ -402,6 +431,7 @@ fn an_fsync_error_fences_one_disk_and_it_counts_again_after_a_restart() {
     for (cid, content) in &stored {
         cluster.assert_content(cid, content);
     }
+
     cluster.devnet("kill", "data-1", &[]);
     disk.thicken(700);
     disk.restore();
@@ -426,6 +456,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     if !is_root() {
         return;
     }
+
     const LONG: Duration = Duration::from_secs(30);
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b", "--undelete", "0s"]);
@@ -436,6 +467,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     ["b/kept", "b/first", "b/second", "b/third"]
         .iter()
         .for_each(|name| drop(put(name)));
+
     cluster.devnet("stop", "metadata-1", &[]);
     let path = cluster.node_config("metadata-1");
     let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
@@ -453,6 +485,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     std::fs::write(&path, config.to_string()).unwrap();
     cluster.devnet("start", "metadata-1", &[]);
     put("b/fourth");
+
     // Another program fills the volume to the last byte.
     let filler = volume.path().join("filler");
     let mut filling = std::fs::File::create(&filler).unwrap();
@@ -463,6 +496,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     // Take the rest in one write, so as not to consume the space that the member frees for itself.
     let _ = filling.write_all(&vec![7; free() as usize + 1]);
     drop(filling);
+
     let names = |code: &str| {
         let findings = cluster.json_any(&["health"]);
         findings
@@ -474,6 +508,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
         .fails(&["put", &file, "b/refused"])
         .expect(1, "cluster_full");
     cluster.run(&["rm", "b/first", "--purge"]);
+
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
     cluster.run(&["rm", "b/second", "--purge"]);
@@ -481,6 +516,7 @@ fn a_metadata_node_on_a_full_volume_deletes_and_starts() {
     cluster
         .fails(&["put", &file, "b/refused"])
         .expect(1, "cluster_full");
+
     std::fs::remove_file(&filler).unwrap();
     wait_until("there is room again", LONG, || {
         !names("METADATA_FULL") && !names("METADATA_VOLUME_LOW")
@@ -496,6 +532,7 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
     if !is_root() {
         return;
     }
+
     let disk = LoopDisk::without_fallocate(600);
     let probe = std::fs::File::create(disk.path().join("probe")).unwrap();
     assert_eq!(
@@ -503,6 +540,7 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
         Err(rustix::io::Errno::OPNOTSUPP)
     );
     drop(probe);
+
     let cluster = Cluster::up_with(&[
         "--metadata",
         "1",
@@ -517,6 +555,7 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
     ]);
     cluster.add_disk("data-1", "disk-2", &disk.path().join("disk"), 256 << 20);
     let files = cluster.put_files(0..20, 10_000, &[]);
+
     cluster.devnet("kill", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
     // Slots move to the new disk, and a piece that is still being moved counts as missing there.
@@ -527,6 +566,7 @@ fn a_data_node_runs_on_a_file_system_without_fallocate() {
             .all(|what| s["repair"][what] == 0);
         is_idle && disk["slots"].as_u64() > Some(400) && disk["dirty_groups"] == 0
     });
+
     cluster.assert_deep(&files);
     assert!(
         disk.path()

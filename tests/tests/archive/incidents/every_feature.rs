@@ -26,6 +26,7 @@ impl Site {
             .env("WMALL_KEY", "net/accounts/merchant-1.key")
             .output()
             .unwrap();
+
         let text = |bytes| String::from_utf8_lossy(bytes).trim().to_string();
         if output.status.success() {
             Ok(text(&output.stdout))
@@ -50,6 +51,7 @@ impl Site {
             net,
             records: Vec::new(),
         };
+
         for command in [
             "bucket create web --pool rs-2-1",
             "bucket set web --public",
@@ -62,6 +64,7 @@ impl Site {
         ] {
             site.run(command);
         }
+
         site.s3.put("/web/page", CONTENT.as_bytes());
         site.records.push(site.run("private put invoices file"));
         site
@@ -109,12 +112,14 @@ impl Site {
                 CONTENT
             );
         }
+
         self.net.grow_past(self.net.top());
         let channel = "--config net/channels/channel-1.toml chain";
         self.run(&format!(
             "{channel} transfer {} 1 --key net/accounts/operator.key",
             self.bank()
         ));
+
         self.net.allow_deletion();
         self.net.assert_final_blocks_are_readable();
         wait_until("the channel's archive is whole", LONG, || {
@@ -152,6 +157,7 @@ fn every_feature_survives_each_recovery() {
         site.net.cluster.path("backup.snap"),
     )
     .unwrap();
+
     site.run("node revoke mallory");
     site.run(&format!("private grant invoices {}", site.bank()));
     site.records
@@ -181,6 +187,7 @@ fn every_feature_survives_each_recovery() {
         CONTENT
     );
     assert!(site.attempt(&format!("get {newer} -O -")).is_err());
+
     site.rebuild(" --backup backup.snap");
     assert!(is_revoked(&site));
     site.review_access();
@@ -192,7 +199,7 @@ fn every_feature_survives_each_recovery() {
     site.run("private recover invoices --files metadata.files");
     site.assert_records_and_chains();
 
-    // The survivor becomes the only member.
+    // The one surviving metadata node becomes the only member.
     site.net.each("stop", &site.net.members);
     site.run("--config net/nodes/metadata-1/metadata-node.toml meta recover --from-survivor --yes");
     site.net.members.truncate(1);
@@ -200,12 +207,13 @@ fn every_feature_survives_each_recovery() {
     let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
     config["members"].as_array_mut().unwrap().truncate(1);
     std::fs::write(path, config.to_string()).unwrap();
+
     site.net.each("start", &site.net.members);
     site.wait_stable();
     site.review_access();
     site.assert_records_and_chains();
 
-    // There is no backup.
+    // The metadata is rebuilt without a backup.
     let buckets = site.net.cluster.json(&["bucket", "ls"]);
     let users = site.net.cluster.json(&["user", "ls"]);
     site.rebuild("");
@@ -213,6 +221,7 @@ fn every_feature_survives_each_recovery() {
         site.attempt("upgrade finalize").is_ok()
     });
     site.run("user grants on");
+
     for bucket in buckets.as_array().unwrap() {
         let name = bucket["name"].as_str().unwrap().parse().unwrap();
         let retention = if wmall_archive::is_long_bucket(&name) {
@@ -222,6 +231,7 @@ fn every_feature_survives_each_recovery() {
         };
         site.run(&format!("bucket create {name}{retention}"));
     }
+
     for user in users.as_array().unwrap() {
         let scopes = Vec::from_iter(
             user["scopes"]
@@ -239,6 +249,7 @@ fn every_feature_survives_each_recovery() {
             .trim(),
         );
     }
+
     site.run("seal restore orders");
     assert_eq!(site.run(&read_newer), CONTENT);
     site.run("private recover invoices --files metadata.files");
@@ -253,6 +264,7 @@ fn every_feature_survives_each_recovery() {
     site.net.wait_finding("CHAIN_STOPPED");
     site.net.resume();
     site.assert_records_and_chains();
+
     crate::chain::found_a_successor(
         &site.net.cluster,
         &site.net.cluster.path("net/accounts/operator.key"),
