@@ -8,10 +8,11 @@ use std::process::Command;
 
 use wmall_tests::{binary, repository};
 
-/// Stands for a line break inside a command, so that each command is one line of the table `commands`.
+/// Replaces line breaks inside a command, so that each command takes one line of the `commands`
+/// file that the journey scripts read.
 const LINE_BREAK: char = '\x0b';
 
-/// The guides that have a journey and a test of their own, by the name of the journey.
+/// The journey scripts that have a dedicated test, each with the guides that it covers.
 const OWN_JOURNEYS: [(&str, &[&str]); 4] = [
     ("equity", &["equity", "association"]),
     (
@@ -31,6 +32,7 @@ fn commands_of(text: &str) -> Vec<(String, String)> {
     let mut heading = String::new();
     let mut block = None;
     let mut all = Vec::new();
+
     while let Some(line) = lines.next() {
         if let Some(language) = line.strip_prefix("```") {
             block = block.is_none().then_some(language);
@@ -55,6 +57,7 @@ fn commands_of(text: &str) -> Vec<(String, String)> {
             heading = line.trim_start_matches(['#', ' ']).into();
         }
     }
+
     all
 }
 
@@ -68,6 +71,7 @@ fn commands() -> Vec<(String, String)> {
     let files = below("docs")
         .chain(below("docs/guides"))
         .chain([repository().join("README.md")]);
+
     let of = |path: PathBuf| {
         let name = path.file_stem().unwrap().display().to_string();
         let all = commands_of(&fs::read_to_string(path).unwrap()).into_iter();
@@ -79,7 +83,8 @@ fn commands() -> Vec<(String, String)> {
         .collect()
 }
 
-/// Runs a journey in an empty directory. Returns the commands that it typed, one per line.
+/// Runs a journey script in an empty directory. Returns the documented commands that the script
+/// ran, one per line.
 fn follow(journey: &str, commands: &[(String, String)]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let table: String = commands
@@ -87,6 +92,7 @@ fn follow(journey: &str, commands: &[(String, String)]) -> String {
         .map(|(place, command)| format!("{place}\t{command}\n"))
         .collect();
     fs::write(directory.path().join("commands"), table).unwrap();
+
     let mut shell = Command::new("timeout");
     shell
         .args(["600", "bash"])
@@ -96,6 +102,7 @@ fn follow(journey: &str, commands: &[(String, String)]) -> String {
         .env("WMALL_BIN", binary())
         .output()
         .unwrap();
+
     assert!(
         output.status.success(),
         "{journey}: {}",
@@ -104,7 +111,8 @@ fn follow(journey: &str, commands: &[(String, String)]) -> String {
     fs::read_to_string(directory.path().join("typed")).unwrap()
 }
 
-/// Returns the commands of a journey in [`OWN_JOURNEYS`], or with `None` those of all other documents.
+/// Returns the commands in the guides of a journey in [`OWN_JOURNEYS`]. With `None`, returns the
+/// commands in all other documents.
 fn commands_for(journey: Option<&str>) -> Vec<(String, String)> {
     let mut all = commands();
     all.retain(|(place, _)| {
@@ -118,7 +126,8 @@ fn commands_for(journey: Option<&str>) -> Vec<(String, String)> {
 }
 
 fn assert_all_typed(commands: &[(String, String)], typed: &str) {
-    // These two build the program, and the second one runs this test.
+    // `make demo` and `make test` are exempt: both build the program, and `make test` runs the
+    // tests themselves.
     let typed: BTreeSet<&str> = typed.lines().chain(["make demo", "make test"]).collect();
     let left: Vec<_> = commands
         .iter()

@@ -9,6 +9,7 @@ fn run(options: &str) {
     let Some(release) = built_release(V0_3_0) else {
         return;
     };
+
     let minio = repository().join("target/tools/minio/bin");
     let path = format!("{}:{}", minio.display(), std::env::var("PATH").unwrap());
 

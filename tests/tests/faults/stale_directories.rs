@@ -37,6 +37,7 @@ impl Node {
         };
         let log = PathBuf::from(cluster.path(log));
         let out = fs::File::create(&log).unwrap();
+
         let mut command = Command::new(binary());
         command
             .args(["--config", config, role, "run"])
@@ -99,7 +100,7 @@ fn copy(from: &Path, to: &Path) {
     );
 }
 
-/// Replaces `folder` with a copy of `older`.
+/// Replaces a directory with a copy of `older`.
 fn put_back(older: &Path, folder: &Path) {
     fs::remove_dir_all(folder).unwrap();
     copy(older, folder);
@@ -159,10 +160,12 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
     cluster.run(&["bucket", "create", "b"]);
     let knows = cluster.leader();
     let [forgets, absent] = others_than(&knows);
+
     cluster.devnet("stop", absent, &[]);
     let content = bytes(1, 300_000);
     let file = cluster.write("in", &content);
     cluster.put(&file, &["b/kept", "--ack", "all"]);
+
     cluster.devnet("kill", forgets, &[]);
     let config = config_of(&cluster, forgets);
     let data = data_of(&cluster, forgets);
@@ -182,8 +185,9 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
         );
     }
     assert_eq!(all_of(&data), BTreeMap::new());
-    // With no member running, `init` cannot detect the problem and succeeds. It is detected once a member
-    // starts.
+
+    // With no member running, `init` cannot detect the lost state and succeeds. The loss is
+    // detected once another member starts.
     cluster.devnet("kill", &knows, &[]);
     let made = wmall(&init);
     assert!(
@@ -191,6 +195,7 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
         "{}",
         String::from_utf8_lossy(&made.stderr)
     );
+
     let forgetful = Node::run(&cluster, &config, "forgetful.log");
     cluster.devnet("start", absent, &[]);
     let ended = forgetful.ends();
@@ -202,6 +207,7 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
         "{}",
         ended.stderr
     );
+
     assert_eq!(
         cluster.metric(absent, "wmall_raft_leader"),
         0,
@@ -213,12 +219,14 @@ fn a_member_whose_folder_was_made_anew_takes_no_part() {
         "what was acknowledged is denied: {}",
         alone.stderr
     );
+
     cluster.devnet("start", &knows, &[]);
     cluster.assert_content("b/kept", &content);
     Node::run(&cluster, &config, "again.log")
         .ends()
         .expect(5, "unsafe");
-    // With a new ID it is an ordinary member, and forms a quorum with the one that was absent.
+
+    // With a new ID, the wiped member rejoins and forms a quorum with the member that was absent.
     cluster.devnet("start", forgets, &["--wipe"]);
     cluster.devnet("kill", &knows, &[]);
     cluster.assert_content("b/kept", &content);
@@ -234,14 +242,17 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
     let [member, other] = others_than(&leader);
     let data = data_of(&cluster, member);
     let older = PathBuf::from(cluster.path("older"));
+
     wait_for_all_at(&cluster, member);
     cluster.devnet("stop", member, &[]);
     copy(&data, &older);
     cluster.devnet("start", member, &[]);
+
     let mut files = cluster.put_files(1..3, 300_000, &[]);
     wait_for_all_at(&cluster, member);
     cluster.devnet("stop", member, &[]);
     put_back(&older, &data);
+
     let ended = Node::run(&cluster, &config_of(&cluster, member), "older.log").ends();
     ended.expect(5, "unsafe");
     for part in [
@@ -255,9 +266,11 @@ fn a_member_that_was_put_back_to_an_older_copy_stops_and_the_others_go_on() {
             ended.stderr
         );
     }
+
     files.extend(cluster.put_files(3..4, 300_000, &[]));
     cluster.assert_deep(&files);
     assert_no_panic(&cluster, &[&leader, other]);
+
     cluster.devnet("start", member, &["--wipe"]);
     cluster.devnet("kill", other, &[]);
     files.extend(cluster.put_files(4..5, 300_000, &[]));
@@ -271,6 +284,7 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
     let cluster = Cluster::up_with(&["--data", "1"]);
     let snapshot = cluster.path("meta.snap");
     cluster.run(&["meta", "snapshot", "save", &snapshot]);
+
     let leader = cluster.leader();
     let [member, _] = others_than(&leader);
     cluster.devnet("stop", member, &[]);
@@ -279,6 +293,7 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
     let restore = [
         "--config", &config, "meta", "snapshot", "restore", &snapshot,
     ];
+
     let before = all_of(&data);
     let refused = wmall_fails(&restore);
     assert!(
@@ -290,11 +305,14 @@ fn a_snapshot_is_not_restored_on_one_member_beside_others_that_run() {
         refused.stderr
     );
     assert_eq!(all_of(&data), before);
+
+    // The restore is also rejected if the data directory is empty.
     let aside = data.with_extension("aside");
     fs::rename(&data, &aside).unwrap();
     fs::create_dir(&data).unwrap();
     wmall_fails(&restore).expect(5, "unsafe");
     assert_eq!(all_of(&data), BTreeMap::new());
+
     fs::remove_dir(&data).unwrap();
     fs::rename(&aside, &data).unwrap();
     cluster.devnet("start", member, &[]);
@@ -313,6 +331,7 @@ fn agree_on(cluster: &Cluster, entries: u64) {
         let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
         let store = Client::connect(&config).await.unwrap();
         let bucket = BucketName::new("b").unwrap();
+
         for _ in 0..entries {
             store
                 .change_bucket(bucket.clone(), BucketChange::default())
@@ -339,6 +358,7 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let files = cluster.put_files(1..3, 300_000, &[]);
+
     let members = ["metadata-1", "metadata-2"];
     agree_on(&cluster, 2400);
     for member in members {
@@ -348,6 +368,7 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
         wmall_tests::wait_until("a snapshot", LONG, || {
             newest_snapshot(&cluster, member) > LOG_TAIL
         });
+
         let path = data_of(&cluster, member).join(format!(
             "snapshots/{:020}.snap",
             newest_snapshot(&cluster, member)
@@ -356,6 +377,7 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
         stored[100] ^= 1;
         fs::write(path, stored).unwrap();
     }
+
     wmall_tests::wait_until("the leader sends a snapshot", LONG, || {
         cluster.devnet("kill", "metadata-3", &[]);
         cluster.devnet("start", "metadata-3", &["--wipe"]);
@@ -367,18 +389,20 @@ fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
             .iter()
             .any(|member| data_of(&cluster, member).join("snapshots/damaged").exists())
     );
+
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.assert_deep(&files);
 }
 
-/// Without its snapshots, the member's purged log has no starting state. It recovers completely from a
-/// snapshot of the leader's.
+/// Without its snapshots, the member's purged log has no starting state. The member recovers
+/// completely from the leader's snapshot.
 #[test]
 #[ignore = "test-all"]
 fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again() {
     let cluster = Cluster::up_with(&["--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
     let mut files = cluster.put_files(1..3, 300_000, &[]);
+
     let [member, _] = others_than(&cluster.leader());
     cluster.reconfigure(member, |config| {
         config.insert("snapshot_entries".into(), 100.into());
@@ -389,18 +413,21 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
         assert!(Instant::now() < deadline, "no snapshot reaches that far");
         agree_on(&cluster, 200);
     }
+
     // The log is purged no later than the next snapshot is started.
     let reached = newest_snapshot(&cluster, member);
     wmall_tests::wait_until("another snapshot", LONG, || {
         agree_on(&cluster, 200);
         newest_snapshot(&cluster, member) > reached
     });
+
     files.extend(cluster.put_files(3..4, 300_000, &[]));
     wait_for_all_at(&cluster, member);
     cluster.devnet("kill", member, &[]);
     let data = data_of(&cluster, member);
     empty(&data.join("snapshots"));
     fs::remove_dir_all(data.join("view")).unwrap();
+
     cluster.devnet("start", member, &[]);
     let log = log_of(&cluster, member);
     for part in [
@@ -409,8 +436,9 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
     ] {
         assert!(log.contains(part), "{part:?} is not in {log}");
     }
-    // It votes, forming a majority with one other member. Then it must become the leader, since the only
-    // other running member lacks the latest entries.
+
+    // The recovered member votes, forming a majority with one other member. It must then become the
+    // leader, since the only other running member lacks the latest entries.
     let [behind, other] = others_than(member);
     cluster.devnet("kill", behind, &[]);
     files.extend(cluster.put_files(4..5, 300_000, &[]));
@@ -423,6 +451,7 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
             .iter()
             .any(|m| m["name"] == member && m["leader"] == true)
     });
+
     // A data node counts as unresponsive until it has found the new leader.
     cluster.wait_heartbeats(1);
     files.extend(cluster.put_files(5..6, 300_000, &[]));
@@ -468,6 +497,7 @@ struct PutBackDisk<'a> {
 }
 
 impl PutBackDisk<'_> {
+    /// Waits until every chunk is stable, and returns the number of chunks.
     fn stable(&self) -> u64 {
         self.cluster
             .wait_status("everything is stable", LONG, all_stable);
@@ -481,10 +511,12 @@ impl PutBackDisk<'_> {
         let cluster = self.cluster;
         let had = self.stable();
         let copied = copies(cluster);
+
         cluster.devnet("stop", "data-1", &[]);
         let _ = fs::remove_dir_all(&self.older);
         copy(&self.folder, &self.older);
         cluster.devnet("start", "data-1", &[]);
+
         self.files
             .extend(cluster.put_files(seeds, 2 << 20, &["--chunk-size", "256K"]));
         let all = self.stable();
@@ -497,11 +529,13 @@ impl PutBackDisk<'_> {
             all > had && starts > starts_of(&self.older),
             "{had} of {all} chunks, {starts} starts"
         );
+
         // Stop the other two as well, so that nothing is repaired before the test has checked.
         DATA.iter().for_each(|n| cluster.devnet("stop", n, &[]));
         put_back(&self.older, &self.folder);
         meanwhile(self);
         cluster.devnet("start", "data-1", &[]);
+
         wait_until("the copy is told apart", LONG, || {
             copies(cluster) == copied + 1
         });
@@ -509,6 +543,7 @@ impl PutBackDisk<'_> {
             assert_eq!(chunks(s, &["lost"]), 0, "{s}");
             node(s, "data-1")["state"] == "up" && one_and_none(s) == [had, all - had]
         });
+
         DATA[1..]
             .iter()
             .for_each(|n| cluster.devnet("start", n, &[]));
@@ -536,12 +571,14 @@ fn a_disk_that_was_put_back_to_an_older_copy_counts_once_all_is_back() {
         files,
     };
     disk.happens(3..6, |_| {});
+
     // The disk is accepted from now on, and its next start is an ordinary one.
     let starts = starts_of(&disk.folder);
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
     disk.files.extend(cluster.put_files(6..7, 300_000, &[]));
     assert!(starts_of(&disk.folder) > starts && copies(&cluster) == 1);
+
     // Open the copy once while cut off from the cluster, so that its start counter alone does not expose it.
     disk.happens(7..9, |disk| {
         let starts = starts_of(&disk.folder);
@@ -563,7 +600,8 @@ fn config_without_metadata(cluster: &Cluster, node: &str) -> String {
             .unwrap()
             .insert("address".into(), "127.0.0.1:9".into());
     }
-    // Its cached cluster map lists the metadata nodes too.
+
+    // The node's cached cluster map lists the metadata nodes too.
     fs::remove_file(path.with_file_name("disk-1").join("map")).unwrap();
     let path = path.with_file_name("without-metadata.toml");
     fs::write(&path, config.to_string()).unwrap();
@@ -609,14 +647,17 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     let home = cluster.folder().join("nodes/data-1");
     let at = cluster.address("data-1");
     let [original, clone] = ["original", "clone"].map(|name| PathBuf::from(cluster.path(name)));
+
     cluster.devnet("stop", "data-1", &[]);
     copy(&home, &original);
     copy(&home, &clone);
     cluster.devnet("start", "data-1", &[]);
     files.extend(cluster.put_files(3..4, 2 << 20, &["--chunk-size", "256K"]));
+
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
     let second = Node::run(&cluster, &relocate(&clone, &elsewhere), "clone.log");
     wait_until_refused(&cluster, &second, &at, &elsewhere);
+
     // A restarted leader has seen neither process, and the clone has kept retrying.
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
@@ -627,24 +668,28 @@ fn a_second_process_of_a_data_node_is_refused_and_named() {
     });
     assert_eq!(copies(&cluster), 0);
     drop(second);
-    // At the original's address, which the original can then no longer use, the clone becomes the node. Its
-    // missing pieces are backfilled.
+
+    // A clone that takes over the original's address becomes the node, and its missing pieces are
+    // backfilled.
     cluster.devnet("stop", "data-1", &[]);
     put_back(&original, &clone);
     let second = Node::run(&cluster, &relocate(&clone, &at), "takes-over.log");
     wait_until("it is told apart", LONG, || copies(&cluster) == 1);
     cluster.wait_status("everything is stable", LONG, all_stable);
     cluster.assert_deep(&files);
+
     let elsewhere = wmall_runtime::ports::free().unwrap().to_string();
     let first = Node::run(&cluster, &relocate(&home, &elsewhere), "first.log");
     wait_until_refused(&cluster, &first, &at, &elsewhere);
     drop(first);
+
     // The finding survives a leader restart. An operator who has dealt with it mutes it.
     cluster.devnet("kill", "metadata-1", &[]);
     cluster.devnet("start", "metadata-1", &[]);
     wait_until("it is still named", LONG, || {
         cloned(&cluster).is_some_and(|what| what.contains(&elsewhere))
     });
+
     cluster.run(&["health", "mute", "NODE_CLONED"]);
     wait_until("nothing else is found", LONG, || {
         let findings = cluster.json_any(&["health"]);

@@ -150,6 +150,7 @@ impl Kept {
             removed: bytes(1, 1_500_000),
             locked: bytes(2, 200_000),
         };
+
         cluster.run(&["bucket", "create", "trash", "--undelete", "1h"]);
         cluster.run(&["bucket", "create", "locked", "--retain", "14d"]);
         for (name, content) in [("trash/removed", &kept.removed), ("locked/x", &kept.locked)] {
@@ -166,6 +167,7 @@ impl Kept {
         cluster
             .fails(&["rm", "locked/x", "--purge"])
             .expect(1, "locked");
+
         assert_eq!(
             cluster.json(&["ls", "trash", "--removed"])[0]["name"],
             "removed"
@@ -173,6 +175,7 @@ impl Kept {
         cluster.run(&["undelete", "trash/removed"]);
         cluster.assert_content("trash/removed", &self.removed);
         cluster.assert_content("locked/x", &self.locked);
+
         let more = cluster.put_files(seed..seed + 2, 300_000, &[]);
         wait_whole(cluster);
         cluster.assert_deep(&more);
@@ -189,6 +192,7 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
     if !is_there() {
         return;
     }
+
     let cluster = quick();
     let clocks = Clocks::of(&cluster, &MEMBERS);
     let kept = Kept::store(&cluster);
@@ -208,6 +212,7 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
             .any(|member| member.leader && member.name != leader)
     });
     connected.wait_named(&leader);
+
     let told = connected.status();
     assert!(
         told.now_ms < now_ms() + SLACK_MS,
@@ -215,6 +220,7 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
         told.now_ms
     );
     assert_eq!((told.trash, told.files), (1, 2));
+
     clocks.set(&leader, RIGHT);
     connected.close();
     wait_agreed(&cluster);
@@ -232,6 +238,7 @@ fn a_leader_whose_clock_is_far_ahead_for_a_while_lets_go_of_nothing() {
             .expect(1, "locked");
         cluster.put_files(20..21, 100_000, &[]);
     }
+
     wait_until("another one leads", SOON, || cluster.leader() != leader);
     clocks.set(&leader, RIGHT);
     wait_agreed(&cluster);
@@ -244,10 +251,12 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     if !is_there() {
         return;
     }
+
     let cluster = quick();
     let mut files = cluster.put_files(1..4, 400_000, &[]);
     let clocks = Clocks::of(&cluster, &["data-1", "data-2"]);
     wait_whole(&cluster);
+
     // Read from a stalled pipe, so that a put stays in progress with connections to all three nodes.
     let content = bytes(9, 80 << 18);
     let (first, second) = content.split_at(40 << 18);
@@ -268,6 +277,7 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
+
     let mut pipe = put.stdin.take().unwrap();
     pipe.write_all(first).unwrap();
     cluster.wait_status("half of it is there", SOON, |s| {
@@ -275,6 +285,7 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
             .iter()
             .all(|node| pieces(s, node) >= files.len() as u64 + 40)
     });
+
     // One clock jumps 400 days ahead and the other three hours behind. Both nodes reject new connections, but
     // use the cluster's clock on existing ones. By its own clock, the node that is behind would reject a
     // current upload as hours in the future. The upload fence keeps advancing: the first node applies it
@@ -284,6 +295,7 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
     let wrong = Instant::now();
     wait_named(&cluster, "data-1", '+');
     wait_named(&cluster, "data-2", '-');
+
     pipe.write_all(second).unwrap();
     drop(pipe);
     let output = put.wait_with_output().unwrap();
@@ -293,6 +305,7 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
         String::from_utf8_lossy(&output.stderr)
     );
     let cid = String::from_utf8(output.stdout).unwrap().trim().to_string();
+
     while wrong.elapsed() < HELD {
         files
             .iter()
@@ -303,10 +316,12 @@ fn data_nodes_whose_clocks_are_wrong_for_a_while_lose_nothing() {
         status["now_ms"].as_u64().unwrap() < now_ms() + SLACK_MS,
         "{status}"
     );
+
     clocks.set("data-1", RIGHT);
     clocks.set("data-2", RIGHT);
     wait_agreed(&cluster);
     files.push((cid, content));
+
     // All three accept pieces again, and their disks are consistent after a restart.
     files.extend(cluster.put_files(4..7, 400_000, &[]));
     ["data-1", "data-2"]
@@ -331,6 +346,7 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     if !is_there() {
         return;
     }
+
     let cluster = Cluster::up_with(&["--data", "3", "--disk-bytes", "512M"]);
     let clocks = Clocks::of(&cluster, &MEMBERS);
     let mut files = cluster.put_files(1..2, 300_000, &[]);
@@ -346,9 +362,11 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
         clocks.start(MEMBERS[0]);
     }
     wait_for_members(&cluster, "b");
+
     clocks.set(MEMBERS[0], "-3h");
     wait_named(&cluster, MEMBERS[0], '-');
     cluster.run(&["status"]);
+
     cluster.devnet("stop", "data-3", &[]);
     cluster.devnet("start", "data-3", &[]);
     // These puts need all three data nodes, which shows that the restarted one has registered.
@@ -356,6 +374,7 @@ fn members_whose_clocks_are_wrong_for_a_while_shut_nobody_out_and_let_nobody_sta
     files
         .iter()
         .for_each(|(cid, content)| cluster.assert_content(cid, content));
+
     let carol = cluster.user("client", "carol", &["*:write"]);
     assert!(as_user(&carol, &["ls", "b"]).status.success());
     clocks.set(MEMBERS[0], RIGHT);
@@ -374,6 +393,7 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
     let leader = cluster.leader();
     clocks.set(&leader, "+20m");
     wait_named(cluster, &leader, '+');
+
     // Over two thirds of the validity period have passed, which triggers renewal. The rest exceeds the
     // leader's skew.
     let net = cluster.folder().display().to_string();
@@ -388,6 +408,7 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
         "{}",
         String::from_utf8_lossy(&issued.stderr)
     );
+
     let listed = as_user(carol, &["ls", "b"]);
     assert!(
         listed.status.success(),
@@ -400,9 +421,11 @@ fn a_certificate_from_ahead_is_revoked(cluster: &Cluster, clocks: &Clocks<'_>, c
         renewed_ms > now_ms() + 15 * 60_000,
         "renewed by another clock: at {renewed_ms}"
     );
+
     clocks.set(&leader, RIGHT);
     wait_agreed(cluster);
     assert!(as_user(carol, &["ls", "b"]).status.success());
+
     cluster.run(&["node", "revoke", "carol", "--role", "client"]);
     let refused = wmall_fails(&["--config", carol, "-q", "--timeout", "10s", "ls", "b"]);
     refused.expect(77, "denied");
@@ -424,16 +447,21 @@ fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks
     let identity = cluster.folder().join("nodes").join(ahead).join("identity");
     let certificate = || std::fs::read(identity.join("cert.pem")).unwrap();
     let before = certificate();
+
     clocks.set(ahead, "+40d");
     clocks.restart(ahead);
     assert!(certificate() != before, "it has issued itself none");
+
     // The other two members keep working.
     cluster.run(&["bucket", "create", "meanwhile"]);
     cluster.wait_heartbeats(3);
+
     clocks.set(ahead, RIGHT);
     clocks.restart(ahead);
     wait_for_members(cluster, "again");
-    // It counts towards a quorum again: writes succeed with only it and one other member.
+
+    // The corrected member counts towards a quorum again: writes succeed while the other follower
+    // is down.
     let other = follower(ahead);
     cluster.devnet("kill", other, &[]);
     cluster.run(&["bucket", "create", "with-it"]);
@@ -447,8 +475,10 @@ fn an_upload_that_starts_during_an_election_waits_for_the_cluster_time() {
     if !is_there() {
         return;
     }
+
     let cluster = quick();
     wait_for_members(&cluster, "before");
+
     let leader = cluster.leader();
     let follower = MEMBERS
         .into_iter()
@@ -457,12 +487,14 @@ fn an_upload_that_starts_during_an_election_waits_for_the_cluster_time() {
     cluster.devnet("kill", follower, &[]);
     cluster.devnet("kill", &leader, &[]);
     std::thread::sleep(HELD);
+
     let file = cluster.write("in", b"content");
     let config = cluster.config();
     let upload = std::thread::spawn(move || {
         wmall_at("+3h", &["--config", &config, "put", &file, "before/file"])
     });
     std::thread::sleep(HELD);
+
     cluster.devnet("start", follower, &[]);
     let output = upload.join().unwrap();
     assert!(

@@ -19,14 +19,18 @@ use super::{LONG, MIB, up};
 /// The clients that `tests/s3/clients.sh` runs.
 const CLIENTS: [&str; 6] = ["aws", "boto3", "rclone", "restic", "curl", "aria2"];
 
-/// Stalls each connection to the doomed gateway after this many bytes, so that the kill interrupts transfers.
+/// Number of bytes after which a connection stalls, so that killing the gateway interrupts
+/// transfers.
 const STALL_AFTER: usize = 2 * MIB;
 
+/// A TCP load balancer that stalls each connection after `STALL_AFTER` bytes, until `gate` is
+/// closed.
 #[derive(Clone)]
 struct Balancer {
     gateways: [String; 2],
+    /// Number of connections that have reached the stall.
     stalled: Arc<AtomicU64>,
-    /// Closed after the kill.
+    /// Closed after the gateway is killed, which releases the stalled connections.
     gate: Arc<Semaphore>,
 }
 
@@ -37,6 +41,7 @@ impl Balancer {
         let balancer = self.clone();
         let address = listener.local_addr().unwrap();
         listener.set_nonblocking(true).unwrap();
+
         tokio::spawn(async move {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
             while let Ok((client, _)) = listener.accept().await {
@@ -51,6 +56,7 @@ impl Balancer {
             Err(_) => TcpStream::connect(&self.gateways[1]).await?,
             Ok(server) => server,
         };
+
         let mut up = vec![0; 1 << 16];
         let mut down = vec![0; 1 << 16];
         let mut moved = 0;
@@ -64,6 +70,7 @@ impl Balancer {
             }
             moved += count;
         }
+
         self.stalled.fetch_add(1, Relaxed);
         let _ = self.gate.acquire().await;
         tokio::io::copy_bidirectional(&mut client, &mut server)
@@ -76,12 +83,13 @@ fn run_client(cluster: &Cluster, client: &str, endpoint: SocketAddr) {
     let home = cluster.path(client);
     let tools = repository().join("target/tools/s3");
     std::fs::create_dir(&home).unwrap();
+
     let mut script = Command::new("timeout");
     script
         .arg("200")
         .arg(repository().join("tests/s3/clients.sh"))
         .args([client, &cluster.path("in")]);
-    // Nothing of the user's own configuration, proxies or credentials may apply.
+    // Keep the user's own configuration, proxies and credentials out of the test.
     script.env_clear().env(
         "PATH",
         format!("{}/bin:{}", tools.display(), std::env::var("PATH").unwrap()),
@@ -93,6 +101,7 @@ fn run_client(cluster: &Cluster, client: &str, endpoint: SocketAddr) {
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("HOME", &home)
         .current_dir(&home);
+
     let output = script.output().unwrap();
     assert!(
         output.status.success(),
@@ -119,6 +128,7 @@ async fn run_object_store(
         .with_secret_access_key(&env["AWS_SECRET_ACCESS_KEY"])
         .with_bucket_name("blocks")
         .build()?;
+
     let name = "object_store/large".into();
     let copy = "object_store/copy".into();
     let mut upload = WriteMultipart::new(store.put_multipart(&name).await?);
@@ -126,6 +136,7 @@ async fn run_object_store(
     upload.finish().await?;
     store.rename(&name, &copy).await?;
     assert!(store.get(&copy).await?.bytes().await? == content);
+
     let created = store
         .put_opts(&name, "1".into(), PutMode::Create.into())
         .await?;
@@ -139,6 +150,7 @@ async fn run_object_store(
     store
         .put_opts(&name, "3".into(), PutMode::Update(created.into()).into())
         .await?;
+
     let listed: Vec<_> = store
         .list_with_offset(Some(&"object_store".into()), &copy)
         .try_collect()
@@ -164,6 +176,7 @@ fn stock_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
     cluster.write("in/sub dir/ü+%&.txt", b"small");
     s3.put("/blocks/large", &content);
     cluster.run(&["bucket", "set", "blocks", "--public"]);
+
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _entered = runtime.enter();
     let gate = Arc::new(Semaphore::new(0));
@@ -175,6 +188,7 @@ fn stock_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
     });
     let cluster = &cluster;
     let endpoints = balancers.each_ref().map(Balancer::start);
+
     std::thread::scope(|scope| {
         let run = |(client, endpoint)| scope.spawn(move || run_client(cluster, client, endpoint));
         let mut clients: Vec<_> = CLIENTS.into_iter().zip(endpoints).map(run).collect();
@@ -187,6 +201,7 @@ fn stock_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
                 ))
                 .unwrap()
         }));
+
         wait_until("every client is in the middle of a transfer", LONG, || {
             clients.iter().zip(&balancers).all(|(client, balancer)| {
                 client.is_finished() || balancer.stalled.load(Relaxed) > 0
@@ -196,6 +211,7 @@ fn stock_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
         cluster.devnet("kill", "data-1", &[]);
         gate.close();
     });
+
     assert!(
         balancers
             .iter()

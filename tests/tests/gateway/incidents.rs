@@ -10,6 +10,7 @@ use wmall_tests::{Cluster, bytes, http_get, wait_until, wmall, wmall_fails};
 
 use super::{LONG, MIB, up};
 
+/// Returns the text of the health finding with this code, if there is one.
 fn finding(cluster: &Cluster, code: &str) -> Option<String> {
     let findings = cluster.json_any(&["health"]);
     Some(
@@ -34,6 +35,7 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
     let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     let content = bytes(1, 8 * MIB);
     s3.put("/blocks/large", &content);
+
     // Damage the second chunk on the only disk.
     let marker = &content[5 * MIB..5 * MIB + 64];
     let mut damaged = 0;
@@ -61,6 +63,7 @@ fn unreadable_data_cuts_a_response_off_and_a_lost_quorum_gives_503() {
         }
     }
     assert_eq!(damaged, 1);
+
     let range = format!("bytes={0}-{0}", 5 * MIB);
     let part = s3.begin("GET /blocks/large", &[("range", &range)], 0);
     let cut = s3.call("GET /blocks/large").is(200);
@@ -96,15 +99,18 @@ fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
     wait_until("both gateways have reported", LONG, || {
         beats() >= before + 4
     });
+
     let mut upload = s3.begin("PUT /blocks/late", &[], 4);
     upload.write_all(b"la").unwrap();
     wait_until("the upload has begun", LONG, || {
         cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes") < 1 << 30
     });
+
     cluster.signal("gateway-1", Signal::TERM);
     wait_until("new connections are refused", LONG, || {
         std::net::TcpStream::connect(&s3.address).is_err()
     });
+
     upload.write_all(b"te").unwrap();
     Reply::read(&upload).is(200);
     assert_eq!(
@@ -113,6 +119,7 @@ fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
             .text(),
         "late"
     );
+
     wait_until("it has exited", LONG, || {
         cluster.process("gateway-1")["running"] == false
     });
@@ -122,7 +129,7 @@ fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
         "{log}"
     );
 
-    // A new leader notices it too.
+    // A killed gateway is reported even if the leader has restarted since.
     cluster.devnet("kill", "gateway-2", &[]);
     cluster.reconfigure("metadata-1", |_| ());
     wait_for_finding(&cluster, "GATEWAYS_DOWN", "gateway-2");
@@ -138,6 +145,7 @@ fn a_drained_gateway_finishes_its_requests_and_only_a_killed_one_is_reported() {
         ),
         1
     );
+
     cluster.run(&["node", "revoke", "gateway-2"]);
     assert_eq!(finding(&cluster, "GATEWAYS_DOWN"), None);
 }
@@ -148,6 +156,7 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
     let (cluster, s3) = up(&["--metadata", "1", "--data", "1", "--scheme", "1x"]);
     s3.put("/blocks/x", b"over TLS");
     cluster.run(&["bucket", "set", "blocks", "--public"]);
+
     let issue = |name: &str, last_year: i32| {
         let mut parameters = rcgen::CertificateParams::new(["blocks.s3.test".to_string()]).unwrap();
         parameters.not_after = rcgen::date_time_ymd(last_year, 1, 1);
@@ -158,10 +167,12 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
         cluster.write(name, pem.as_bytes())
     };
     issue("expired.pem", 2020);
+
     let token = cluster.run(&[
         "node", "token", "create", "--role", "gateway", "--name", "edge",
     ]);
     assert_eq!(cluster.json(&["node", "token", "ls"])[0]["role"], "gateway");
+
     let home = cluster.path("edge");
     let address = wmall_runtime::ports::free().unwrap();
     let init = [
@@ -178,6 +189,7 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
             .stderr
             .contains("--allow-plain-http")
     );
+
     let listen = address.to_string();
     let certificate = cluster.path("tls.pem");
     let key = cluster.path("tls.key");
@@ -195,6 +207,7 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
         .concat(),
     );
     assert!(joined.status.success(), "{joined:?}");
+
     let config = format!("{home}/gateway.toml");
     std::fs::write(
         &config,
@@ -209,6 +222,7 @@ fn a_gateway_joins_by_token_and_reloads_its_certificate() {
             .status
             .success()
     );
+
     let _edge = Beside::gateway(config.as_ref());
     wait_for_finding(
         &cluster,
@@ -251,6 +265,7 @@ fn a_full_cluster_gives_507() {
         "--disk-bytes",
         "256M",
     ]);
+
     let mut seed = 0;
     wait_until("a write is rejected", LONG, || {
         seed += 1;

@@ -28,6 +28,7 @@ fn a_bad_upload_leaves_no_object() {
         s3.send("POST /blocks?delete", &[header], xml)
             .fails(400, code);
     }
+
     let chunked = |name: &str, length: &str, body: &[u8]| {
         let headers = [
             ("x-amz-content-sha256", "STREAMING-UNSIGNED-PAYLOAD-TRAILER"),
@@ -57,7 +58,8 @@ fn a_bad_upload_leaves_no_object() {
     )
     .fails(400, "IncompleteBody");
     chunked("bad", "5", b"7fffffff\r\nhello").fails(400, "IncompleteBody");
-    // One unsigned chunk may hold the whole object. The checksum is that of 17 MiB of zeros.
+
+    // One unsigned chunk may hold the whole object. The trailer has the CRC32 of 17 MiB of zeros.
     let whole = [
         b"1100000\r\n",
         &vec![0; 17 * MIB][..],
@@ -65,7 +67,8 @@ fn a_bad_upload_leaves_no_object() {
     ]
     .concat();
     chunked("good", "17825792", &whole).is(200);
-    // A signed one is rejected before its data arrives.
+
+    // An oversized signed chunk is rejected before its data arrives.
     let signed = [
         ("x-amz-content-sha256", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"),
         ("x-amz-decoded-content-length", "1073741824"),
@@ -80,6 +83,7 @@ fn a_bad_upload_leaves_no_object() {
         .and_then(|()| cut.shutdown(Shutdown::Write))
         .unwrap();
     let _ = std::io::copy(&mut cut, &mut std::io::sink());
+
     s3.send("PUT /blocks/bad", &[("x-pad", &"x".repeat(40_000))], b"")
         .fails(400, "RequestHeaderSectionTooLarge");
     s3.send(
@@ -88,6 +92,7 @@ fn a_bad_upload_leaves_no_object() {
         b"",
     )
     .fails(400, "MetadataTooLarge");
+
     let entities = br#"<!DOCTYPE d [<!ENTITY a "kept"><!ENTITY b "&a;&a;">]><Delete><Object><Key>&b;</Key></Object></Delete>"#;
     s3.send("POST /blocks?delete", &[], entities)
         .fails(400, "MalformedXML");
@@ -99,6 +104,7 @@ fn a_bad_upload_leaves_no_object() {
     .fails(400, "MalformedXML");
     Reply::read(&s3.begin("POST /blocks?delete", &[], 1 << 30))
         .fails(400, "MaxMessageLengthExceeded");
+
     assert_eq!(s3.call("GET /blocks").all("Key"), ["good", "kept"]);
 }
 
@@ -112,7 +118,8 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
     });
     let content = bytes(1, 40 * MIB);
     s3.put("/blocks/large", &content);
-    // More copies than fit in the budget take turns.
+
+    // Copies that exceed the memory budget together are queued.
     let upload = s3.begin_multipart("/blocks/copy");
     let source = [
         ("x-amz-copy-source", "blocks/large"),
@@ -124,8 +131,9 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
     copies
         .iter()
         .for_each(|stream| drop(Reply::read(stream).is(200)));
+
     let stalled_sender = s3.begin("PUT /blocks/slow", &[], 1000);
-    // With a full read-ahead each, seven of these would use up the budget.
+    // With a full read-ahead buffer each, seven stalled readers would use up the budget.
     let stalled_readers: Vec<_> = (0..12)
         .map(|_| s3.begin("GET /blocks/large", &[], 0))
         .collect();
@@ -136,12 +144,14 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
     let idle: Vec<_> = (0..count)
         .map(|_| TcpStream::connect(&s3.address).unwrap())
         .collect();
+
     assert!(s3.call("GET /blocks/large").is(200).body == content);
     let free = || cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes");
     assert!(
         free() < BUDGET - 12 * MIB as u64,
         "the stalled downloads are not counted"
     );
+
     drop((stalled_readers, idle));
     Reply::read(&stalled_sender).fails(400, "RequestTimeout");
     wait_until("all memory is returned", LONG, || free() == BUDGET);
@@ -156,6 +166,7 @@ fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
     cluster.reconfigure("gateway-1", |config| {
         config.extend(settings.parse::<toml::Table>().unwrap())
     });
+
     let stalled = Vec::from_iter((0..100).map(|_| {
         s3.begin(
             "PUT /blocks/slow",
@@ -171,15 +182,18 @@ fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
         used() == 100 * (64 << 10)
     });
     s3.put("/blocks/fast", &bytes(1, 9 * MIB));
+
     drop(stalled);
     let log = || std::fs::read_to_string(cluster.folder().join("logs/gateway-1.log")).unwrap();
     wait_until("every upload is logged", LONG, || {
         log().matches(r#""from":"192.0.2.7""#).count() == 100
     });
-    // These need more than the budget together, and take turns.
+
+    // These uploads exceed the memory budget together, so they are queued.
     std::thread::scope(|scope| {
         (0..30).for_each(|_| drop(scope.spawn(|| s3.put("/blocks/many", &vec![1; 5 * MIB]))))
     });
+
     let status = |from| {
         s3.anonymous()
             .send("GET /blocks/fast", &[("x-forwarded-for", from)], b"")
@@ -198,6 +212,7 @@ fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
         [403; 4],
         "consecutive requests are only delayed"
     );
+
     wait_until("the status shows the traffic", LONG, || {
         let traffic = &cluster.json(&["status"])["gateways"][0]["last_minute"];
         traffic["received_bytes"].as_u64() > Some(5 << 20) && traffic["throttled"] != 0

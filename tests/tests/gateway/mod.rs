@@ -17,7 +17,8 @@ use wmall_tests::{Cluster, binary, bytes, wait_until};
 const MIB: usize = 1 << 20;
 const LONG: Duration = Duration::from_secs(60);
 
-/// Starts a cluster with two gateways and the bucket `blocks`, and returns a caller of the first gateway.
+/// Starts a cluster with two gateways and the bucket `blocks`. Also returns an S3 client for the
+/// first gateway.
 fn up(options: &[&str]) -> (Cluster, S3) {
     let cluster = Cluster::up_with(&[options, &["--gateway", "2"]].concat());
     let s3 = S3::of(&cluster, "gateway-1");
@@ -29,11 +30,12 @@ fn small_cluster() -> (Cluster, S3) {
     up(&["--metadata", "1", "--data", "3"])
 }
 
-/// Returns how many calls the data nodes have served that write a chunk.
+/// Returns the number of chunk writes that the data nodes have served.
 fn writes(cluster: &Cluster) -> u64 {
     data_calls(cluster, "put")
 }
 
+/// Returns the number of successful RPCs of one kind, summed over the first three data nodes.
 fn data_calls(cluster: &Cluster, kind: &str) -> u64 {
     let name = format!("wmall_calls_total{{call=\"{kind}\",outcome=\"ok\"}}");
     (1..=3)
@@ -49,6 +51,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         ("cache-control", "no-cache"),
         ("x-amz-meta-height", "7"),
     ];
+
     let put = s3
         .send(
             "PUT /blocks/a%20b",
@@ -58,6 +61,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         .is(200);
     let etag = "\"5d41402abc4b2a76b9719d911017c592\"";
     assert_eq!(put.header("etag"), etag);
+
     let got = s3
         .send(
             "GET /blocks/a%20b",
@@ -77,6 +81,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         (got.text().as_str(), got.header("x-amz-checksum-crc32")),
         ("hello", "NhCmhg==")
     );
+
     let unchanged = s3.send(
         "GET /blocks/a%20b",
         &[("if-none-match", etag), ("x-amz-checksum-mode", "ENABLED")],
@@ -89,6 +94,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         b"",
     )
     .is(304);
+
     let clamped = s3
         .send("GET /blocks/a%20b", &[("range", "bytes=3-999")], b"")
         .is(206);
@@ -98,17 +104,20 @@ fn objects_keep_their_bytes_headers_and_cid() {
     );
     s3.send("GET /blocks/a%20b", &[("range", "bytes=5-")], b"")
         .fails(416, "InvalidRange");
+
     s3.call("GET /blocks/missing").fails(404, "NoSuchKey");
     s3.call("GET /missing/a").fails(404, "NoSuchBucket");
 
-    // The SDK gives the same bytes the same CID, and an ETag that is no MD5.
+    // The same bytes get the same CID through the SDK and through S3, but an SDK upload's ETag is
+    // not an MD5 hash.
     let content = bytes(1, 9 * MIB);
     let cid = cluster.put(
         &cluster.write("in", &content),
         &["blocks/sdk", "--ack", "all"],
     );
     assert!(s3.call("HEAD /blocks/sdk").header("etag").ends_with("-1\""));
-    // A short range is read by leaves, also across the boundary of two chunks.
+
+    // A short range reads Merkle leaves instead of whole pieces, even across a chunk boundary.
     let first = 4 * MIB - 100;
     let last = 4 * MIB + 100;
     let whole_reads = data_calls(&cluster, "read_piece");
@@ -127,6 +136,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         ),
         (2, whole_reads)
     );
+
     let before = writes(&cluster);
     let copy = s3
         .send(
@@ -146,6 +156,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         ],
         [&cid; 2]
     );
+
     assert!(s3.call(&format!("GET /_cid/{cid}")).is(200).body == content);
     let proof = cluster.write("proof", &s3.call("GET /blocks/s3?proof=2").is(200).body);
     cluster.run(&["verify-proof", &proof, "--cid", &cid]);
@@ -153,10 +164,12 @@ fn objects_keep_their_bytes_headers_and_cid() {
     // A name resolves to its current object, although the old content is cached.
     S3::of(&cluster, "gateway-2").put("/blocks/s3", b"new");
     assert_eq!(s3.call("GET /blocks/s3").text(), "new");
+
     let empty = s3
         .send("PUT /blocks/d/1", &[("expect", "100-continue")], b"")
         .is(200);
     assert_eq!(empty.header("connection"), "close");
+
     let page = s3
         .call("GET /blocks?list-type=2&delimiter=%2F&start-after=a%20b&max-keys=2")
         .is(200);
@@ -169,6 +182,7 @@ fn objects_keep_their_bytes_headers_and_cid() {
         s3.call("GET /blocks?encoding-type=url&prefix=a").all("Key"),
         ["a%20b"]
     );
+
     s3.call("DELETE /blocks").fails(409, "BucketNotEmpty");
     for (request, header) in [
         ("PUT /blocks?website", ("a", "")),
@@ -206,6 +220,7 @@ fn exactly_one_of_a_hundred_conditional_writers_wins() {
                 .map(|writer| writer.join().unwrap())
                 .collect()
         });
+
         assert_eq!(
             statuses.iter().filter(|status| **status == 412).count(),
             99,
@@ -216,6 +231,7 @@ fn exactly_one_of_a_hundred_conditional_writers_wins() {
         assert_eq!(got.text(), format!("{round}/{winner}"));
         got.header("etag").to_string()
     };
+
     let etag = race(("if-none-match", "*"), 1);
     race(("if-match", &etag), 2);
 }
@@ -242,9 +258,11 @@ fn any_gateway_continues_a_multipart_upload() {
                 .len(),
             etags.len()
         );
+
         second
             .complete(&upload, &etags[1..])
             .fails(400, "InvalidPart");
+
         let before = writes(&cluster);
         let done = second.complete(&upload, &etags).is(200);
         assert_eq!(
@@ -257,6 +275,7 @@ fn any_gateway_continues_a_multipart_upload() {
             done.all("ETag"),
             "a retry"
         );
+
         let got = first.call("GET /blocks/large");
         assert!(
             got.body == content && got.header("etag").ends_with(&format!("-{}\"", etags.len()))
@@ -266,6 +285,8 @@ fn any_gateway_continues_a_multipart_upload() {
             cluster.put(&cluster.write("in", &content), &["--ack", "all"])
         );
     }
+
+    // Uploaded parts count against the quota until the upload is aborted.
     cluster.run(&["bucket", "create", "quota", "--max-bytes", "1M"]);
     let upload = first.begin_multipart("/quota/x");
     let half = vec![1; 600_000];
@@ -274,6 +295,7 @@ fn any_gateway_continues_a_multipart_upload() {
         .send("PUT /quota/y", &[], &half)
         .fails(403, "QuotaExceeded");
     assert_eq!(second.call("GET /quota?uploads").all("Key"), ["x"]);
+
     second.call(&format!("DELETE {upload}")).is(204);
     first
         .call(&format!("GET {upload}"))
@@ -293,6 +315,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     admin
         .call("DELETE /locked/secret")
         .fails(403, "AccessDenied");
+
     cluster.run(&["user", "set", "tool", "blocks:write"]);
     let writer = admin.with_new_key(&cluster, &["--user", "tool"]);
     let reader = admin.with_new_key(&cluster, &["--user", "tool", "--scope", "*:read"]);
@@ -306,6 +329,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
             .is(200);
     }
     assert_eq!(reader.call("GET /").all("Name"), ["blocks"]);
+
     let anonymous = admin.anonymous();
     let by_cid = format!("GET /_cid/{cid}");
     for (caller, request) in [
@@ -326,6 +350,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
             b"",
         )
         .fails(403, "AccessDenied");
+
     let forged = S3 {
         key: Some((writer.key.clone().unwrap().0, "0".repeat(40))),
         ..writer.clone()
@@ -356,6 +381,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
             .unwrap()
             .1
     );
+
     assert_eq!(anonymous.call(&shared).text(), "secret");
     anonymous
         .call(&shared.replace("/secret?", "/other?"))
@@ -368,6 +394,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     writer
         .send("PUT /blocks/x", &public_read, b"")
         .fails(403, "AccessDenied");
+
     cluster.run(&["bucket", "set", "blocks", "--public"]);
     assert_eq!(
         cluster.json(&["bucket", "show", "blocks"])[0]["public"],
@@ -377,6 +404,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     writer
         .send("PUT /blocks/x", &[("x-amz-acl", "private")], b"")
         .fails(403, "AccessDenied");
+
     let index = anonymous.call("GET /blocks/era/").is(200).text();
     let links: Vec<&str> = index.lines().filter(|line| line.contains("<a ")).collect();
     assert_eq!(
@@ -394,6 +422,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
             .header("content-security-policy")
             .starts_with("sandbox")
     );
+
     assert!(
         anonymous
             .call("GET /blocks/era/b.era1?manifest")
@@ -408,6 +437,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     anonymous
         .call("GET /blocks/missing")
         .fails(404, "NoSuchKey");
+
     for request in [
         "DELETE /blocks/x",
         "GET /blocks?uploads",
@@ -416,6 +446,7 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     ] {
         anonymous.call(request).fails(403, "AccessDenied");
     }
+
     cluster.run(&["bucket", "set", "blocks", "--public=false"]);
     anonymous
         .call("GET /blocks/era/b.era1")
@@ -425,9 +456,11 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
     cluster.run(&["key", "rm", &writer.key.as_ref().unwrap().0]);
     writer.call("GET /blocks/x").is(403);
     reader.call("GET /blocks/x").is(200);
+
     cluster.run(&["node", "revoke", "tool"]);
     reader.call("GET /blocks/x").is(403);
     assert_eq!(cluster.json(&["key", "ls"]).as_array().unwrap().len(), 1);
+
     cluster.run(&["node", "revoke", "gateway-1"]);
     wait_until("a revoked gateway serves nothing", LONG, || {
         [&admin, &anonymous]
@@ -445,6 +478,7 @@ fn a_request_that_is_not_understood_changes_nothing() {
         .header("x-wmall-cid")
         .to_string();
     s3.call("PUT /empty").is(200);
+
     for request in [
         "PUT /blocks/kept?new",
         "PUT /blocks/kept?uploadId=0",
@@ -454,10 +488,12 @@ fn a_request_that_is_not_understood_changes_nothing() {
     ] {
         s3.call(request).fails(501, "NotImplemented");
     }
+
     for header in [("x-amz-new", "false"), ("content-range", "bytes 0-0/8")] {
         s3.send("PUT /blocks/kept", &[header], b"x")
             .fails(501, "NotImplemented");
     }
+
     s3.send("PUT /blocks/kept", &[("host", "empty.s3.test")], b"x")
         .fails(400, "InvalidRequest");
     for host in ["s3.test", "blocks.test"] {

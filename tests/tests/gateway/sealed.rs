@@ -1,10 +1,11 @@
-//! Sealed buckets, through the CLI and a gateway.
+//! Tests sealed (encrypted) buckets through the CLI and a gateway.
 
 use wmall_tests::canary::files_with;
 use wmall_tests::{wmall, wmall_fails};
 
 use super::*;
 
+/// Plaintext marker that the tests search for in the cluster's files.
 const CANARY: &str = "canary-in-a-sealed-bucket";
 
 fn marked(seed: u64, length: usize) -> Vec<u8> {
@@ -39,6 +40,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     let file = cluster.write("large", &content);
     let small = cluster.write("small", CANARY.as_bytes());
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
+
     let cid = cluster.put(&file, &["orders/large"]);
     let again = cluster.json(&["put", &file, "orders/again"]);
     assert_eq!(
@@ -46,6 +48,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
         (Some(cid.as_str()), Some(3))
     );
     assert_eq!(cluster.json(&["ls", "orders"])[0]["size"], content.len());
+
     assert!(
         run_as(&owner, "get orders/large -O - --range 4190000-4300000")
             == content[4_190_000..=4_300_000]
@@ -60,6 +63,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     }
     run_as(&bob, "verify orders/large --deep");
     run_as(&bob, &format!("proof {cid} --chunk 1"));
+
     cluster.wipe("data-1");
     cluster.wait_answer(
         &["bucket", "grades", "orders"],
@@ -72,6 +76,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     cluster.run(&["seal", "add", "orders", reader.trim()]);
     assert!(run_as(&bob, "get orders/large -O -") == content);
     assert!(fails_as(&bob, "seal rotate orders").contains("only the owner"));
+
     let before = cluster.put(&small, &["orders/small"]);
     let copy = cluster.path("copy");
     cluster.run(&["seal", "rm", "orders", reader.trim()]);
@@ -82,6 +87,7 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
     );
     assert!(fails_as(&bob, "get orders/small -O -").contains("not among its readers"));
     assert!(run_as(&owner, &format!("get {cid} --keys-of orders -O -")) == content);
+
     cluster.run(&["sync", "orders/", &copy]);
     assert!(std::fs::read(format!("{copy}/large")).unwrap() == content);
     let unchanged = [
@@ -117,6 +123,7 @@ fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
     let own = cluster.run(&["seal", "key"]);
     let cid = cluster.put(&file, &["orders/file"]);
+
     for command in ["rm orders/file", "bucket rm orders --purge"] {
         run_as(&other, command);
     }
@@ -125,12 +132,14 @@ fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
             .status
             .success()
     });
+
     assert!(
         cluster
             .fails(&["put", &file, "orders/file"])
             .stderr
             .contains("no longer sealed")
     );
+
     for command in [
         "seal init orders",
         &format!("seal add orders {}", own.trim()),
@@ -143,9 +152,11 @@ fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
             .stderr
             .contains("another owner")
     );
+
     cluster
         .fails(&["seal", "restore", "orders"])
         .expect(5, "unsafe");
+
     run_as(&other, "bucket rm orders");
     run_as(&other, "bucket create orders");
     cluster.run(&["seal", "restore", "orders"]);
@@ -159,6 +170,7 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
     cluster.run(&["bucket", "create", "orders", "--sealed"]);
     s3.send("PUT /orders/early", &[], CANARY.as_bytes())
         .fails(403, "AccessDenied");
+
     let identity = cluster.node_config("gateway-1").with_file_name("identity");
     cluster.run(&[
         "seal",
@@ -168,6 +180,7 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
             .run(&["seal", "key", "--identity-dir", identity.to_str().unwrap()])
             .trim(),
     ]);
+
     let put = || {
         s3.send(
             "PUT /orders/small",
@@ -199,6 +212,7 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
         .is(200);
     let whole = parts.concat();
     cluster.assert_content("orders/large", &whole);
+
     let range = s3
         .send(
             "GET /orders/large",
@@ -207,12 +221,14 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
         )
         .is(206);
     assert!(range.body == whole[4_190_000..=4_200_000]);
+
     let listed = s3.call("GET /orders?list-type=2").is(200);
     assert_eq!(
         listed.all("Size"),
         [whole.len(), CANARY.len()].map(|size| size.to_string())
     );
     assert!(listed.all("ETag")[1].contains(etag.trim_matches('"')));
+
     S3::of(&cluster, "gateway-2")
         .call("GET /orders/small")
         .fails(403, "AccessDenied");
@@ -234,6 +250,7 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
     cluster.run(&["seal", "rotate", "orders"]);
     let cid = cluster.put(&cluster.write("new", b"new"), &["orders/new"]);
     assert_eq!(s3.call("GET /orders/new").is(200).text(), "new");
+
     cluster.run(&["seal", "reencrypt", "orders"]);
     let read = s3.call("GET /orders/small").is(200);
     assert_eq!(
@@ -241,7 +258,8 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
         [CANARY, &etag]
     );
 
-    // An import needs no key, and gives existing content another name.
+    // An import needs no key, so it can give existing content another name. Readers must detect the
+    // swap.
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let config = wmall_client::ClientConfig::load(cluster.config().as_ref()).unwrap();
         let swapped = wmall_proto::rpc::Reference::Object {
@@ -256,6 +274,7 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
             .await
             .unwrap();
     });
+
     assert!(
         cluster
             .fails(&["get", "orders/swapped", "-O", "-"])
@@ -274,6 +293,8 @@ fn a_download_resumes_and_objects_move_to_the_new_key(cluster: &Cluster, copy: &
         "the three chunks were downloaded again"
     );
 
+    // Runs `seal reencrypt`, and counts the objects and removed versions that still use an earlier
+    // key.
     let counts = |options: &[&str]| {
         let shown = cluster.json_any(&[&["seal", "reencrypt", "orders"], options].concat());
         let earlier = shown["keys"]
@@ -288,10 +309,12 @@ fn a_download_resumes_and_objects_move_to_the_new_key(cluster: &Cluster, copy: &
                 .sum::<u64>()
         })
     };
+
     assert_eq!(counts(&["--dry-run"]), [2, 1]);
     assert_eq!(counts(&[]), [0, 3]);
     assert_eq!(counts(&["--purge-removed", "--strict"]), [0, 0]);
     assert_eq!(counts(&["--dry-run"]), [0, 0]);
+
     cluster.run(&["seal", "rotate", "orders"]);
     assert_eq!(cluster.json(&["put", "-r", copy, "orders/"])["copied"], 3);
 }
@@ -307,6 +330,7 @@ fn no_command_loses_the_keys_of_a_recreated_bucket() {
         cluster.run(&["bucket", "create", "orders", "--sealed"]);
         cluster.run(&["seal", "add", "orders", reader.trim()]);
     };
+
     create();
     cluster.run(&["seal", "rotate", "orders"]);
     run_as(&bob, &format!("put {file} orders/old"));
@@ -318,12 +342,14 @@ fn no_command_loses_the_keys_of_a_recreated_bucket() {
         &cluster.write("sealed", &run_as(&bob, &format!("get {cid} -O -"))),
         &[],
     );
+
     cluster.run(&["rm", "orders/old", "--purge"]);
     cluster.run(&["bucket", "rm", "orders"]);
     create();
     cluster.put(&file, &["orders/new"]);
     assert!(fails_as(&bob, "get orders/new -O -").contains("another lineage"));
     assert!(fails_as(&bob, "seal restore orders").contains("nothing was changed"));
+
     run_as(&bob, "seal accept orders");
     assert_eq!(run_as(&bob, "get orders/new -O -"), b"precious");
 

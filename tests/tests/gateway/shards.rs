@@ -32,6 +32,7 @@ fn shards_go_directly_and_survive_a_dead_node() {
             "wmall_queue{queue=\"tcp_connections\"}",
         )
     };
+
     wait_until("every data node has a TCP connection", LONG, || {
         put(1);
         (1..=4).all(|n| tcp(n) > 0)
@@ -83,6 +84,7 @@ impl Writer {
         }
     }
 
+    /// Sends `shard` directly to the data node that holds `slot` of the chunk `content`.
     async fn send(
         &self,
         content: &[u8],
@@ -93,6 +95,7 @@ impl Writer {
         let topology = self.admin.current_topology().await.unwrap();
         let (_, row) = topology.row_of(POOL, &chunk).unwrap();
         let node = topology.node_of(row.slots[usize::from(slot)]).unwrap();
+
         let request = DataRequest::Put(PutRequest {
             upload: self.upload,
             pool: POOL,
@@ -121,12 +124,14 @@ impl Writer {
         }
     }
 
+    /// Commits a file of one chunk, with garbage in the slot `wrong` and no shard in slot 1.
     async fn commit_with_wrong_shard(&self, content: &[u8], wrong: usize) -> Source {
         let mut shards = Stripe::new(SCHEME.parse().unwrap())
             .unwrap()
             .cut(&[content.to_vec().into()])
             .unwrap();
         shards[wrong] = vec![7; content.len() / 2].into();
+
         let mut receipts = Vec::new();
         for (slot, shard) in (0..).zip(&shards).filter(|(slot, _)| *slot != 1) {
             receipts.push(self.send(content, slot, shard).await.unwrap());
@@ -182,6 +187,7 @@ impl Writer {
 async fn wrong_shards_displace_nothing_and_are_detected() {
     let (cluster, s3) = coded_cluster();
     let writer = Writer::of(&cluster).await;
+
     let stored = bytes(8, 2000);
     s3.put("/blocks/stored", &stored);
     cluster.wait_status("all shards are stored", LONG, |s| s["tickets"] == 0);

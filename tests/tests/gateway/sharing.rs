@@ -17,6 +17,7 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
         "write",
     ]);
     let shop = admin.with_new_key(&cluster, &["--user", "shop"]);
+
     let content = bytes(1, 6 * MIB);
     let upload = shop.begin_multipart("/blocks/shop/a");
     let etags = Vec::from_iter(content.chunks(5 * MIB).zip(1..).map(|(part, n)| {
@@ -33,6 +34,7 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
         shop.call("GET /blocks?prefix=shop%2F").all("Key"),
         ["shop/a"]
     );
+
     for request in [
         "GET /blocks/other/secret",
         "GET /blocks/other/secret?tagging",
@@ -54,6 +56,7 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
         b"",
     )
     .fails(403, "AccessDenied");
+
     let reader = admin.with_new_key(&cluster, &["--user", "shop", "--scope", "blocks:read"]);
     reader.call("HEAD /blocks/shop/a").is(200);
     reader.call("PUT /blocks/shop/b").fails(403, "AccessDenied");
@@ -63,6 +66,7 @@ fn a_right_covers_only_its_prefix_and_its_permissions() {
     shop.call("HEAD /blocks/shop/a").is(403);
     admin.send("PUT /blocks?policy", &[], &policy).is(204);
     shop.call("HEAD /blocks/shop/a").is(200);
+
     cluster.run(&["node", "revoke", "shop"]);
     shop.call("HEAD /blocks/shop/a").is(403);
     admin
@@ -83,11 +87,13 @@ fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
         "--pgs",
         "8",
     ]);
+
     let names = Vec::from_iter((0..12).map(|n| format!("/blocks/public/{n}")));
     names
         .iter()
         .for_each(|name| drop(admin.put(name, name.as_bytes())));
     admin.put("/blocks/private", b"");
+
     let rule = "<LifecycleConfiguration><Rule><Filter><Prefix>public/</Prefix></Filter><Status>Enabled</Status>\
                 <Transition><Days>0</Days><StorageClass>STANDARD_IA</StorageClass></Transition></Rule></LifecycleConfiguration>";
     admin
@@ -103,6 +109,7 @@ fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
     wait_until("the objects have moved", LONG, || {
         admin.call("GET /blocks").all("StorageClass")[1..] == ["STANDARD_IA"; 12]
     });
+
     cluster.run(&[
         "bucket", "rights", "set", "blocks", "--anyone", "--prefix", "public/", "read",
     ]);
@@ -110,11 +117,13 @@ fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
     let cors = "<CORSConfiguration><CORSRule><AllowedOrigin>https://*.example</AllowedOrigin>\
                 <AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>";
     admin.send("PUT /blocks?cors", &[], cors.as_bytes()).is(200);
+
     cluster.devnet("kill", "data-1", &[]);
     let anyone = admin.anonymous();
     names
         .iter()
         .for_each(|name| assert_eq!(&anyone.call(&format!("GET {name}")).is(200).text(), name));
+
     for request in [
         "GET /blocks/private",
         "GET /blocks/public/",
@@ -124,6 +133,7 @@ fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
     ] {
         anyone.call(request).fails(403, "AccessDenied");
     }
+
     for (origin, method, status) in [
         ("https://a.example", "GET", 200),
         ("https://a.example", "PUT", 403),

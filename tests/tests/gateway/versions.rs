@@ -15,6 +15,7 @@ fn versions_and_locks_are_the_same_for_s3_and_the_command_line() {
         .is(200);
     cluster.run(&["user", "set", "writer", "vault:write"]);
     let writer = admin.with_new_key(&cluster, &["--user", "writer"]);
+
     let headers = [
         ("x-amz-object-lock-mode", "GOVERNANCE"),
         (
@@ -29,6 +30,7 @@ fn versions_and_locks_are_the_same_for_s3_and_the_command_line() {
         .header("x-amz-version-id")
         .to_string();
     let first = format!("/vault/a?versionId={id}");
+
     writer.put("/vault/a", b"second");
     cluster.run(&["rm", "vault/a"]);
     assert_eq!(
@@ -38,6 +40,7 @@ fn versions_and_locks_are_the_same_for_s3_and_the_command_line() {
             .header("x-amz-delete-marker"),
         "true"
     );
+
     let listed = cluster.json(&["ls", "vault", "--versions"]);
     assert_eq!(listed[0]["kind"], "delete_marker");
     assert_eq!(listed[2]["version"], id);
@@ -55,10 +58,12 @@ fn versions_and_locks_are_the_same_for_s3_and_the_command_line() {
         .call(&format!("DELETE {first}"))
         .fails(403, "AccessDenied");
     admin.call("DELETE /vault").fails(409, "BucketNotEmpty");
+
     admin.send(&format!("DELETE {first}"), &bypass, b"").is(204);
     admin
         .call(&format!("GET {first}"))
         .fails(404, "NoSuchVersion");
+
     cluster.run(&["undelete", "vault/a", "--former", &id]);
     assert_eq!(writer.call("GET /vault/a").is(200).text(), "first");
     assert_eq!(writer.call("GET /vault/a?tagging").all("Value"), ["上海"]);

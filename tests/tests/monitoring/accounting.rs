@@ -35,6 +35,7 @@ fn grades(counted: &Counted) -> BTreeMap<&'static str, u64> {
         .values()
         .flat_map(|(keys, _)| keys)
         .for_each(|key| *pieces.entry(key).or_default() += 1);
+
     let mut grades =
         BTreeMap::from(["stable", "warning", "danger", "lost"].map(|grade| (grade, 0)));
     for ((pool, _), n) in pieces {
@@ -65,6 +66,7 @@ fn agree(cluster: &Cluster, nodes: &[&'static str]) {
             let real = [keys.len() as u64, *bytes];
             told == real && measured == real
         });
+
         by_node
             && grades(&counted).into_iter().all(|(grade, real)| {
                 let metric = format!("wmall_chunks{{grade=\"{grade}\"}}");
@@ -110,6 +112,7 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "15s"]].concat());
     let mut files = cluster.put_files(1..7, 1 << 20, COPIES);
     files.extend(cluster.put_files(11..15, 1 << 20, SHARDS));
+
     // Remove some of the files.
     for removed in [0, 1, 6] {
         cluster.run(&["rm", &files[removed].0, "--purge"]);
@@ -117,19 +120,22 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     let rest = |s: &Value| is_at_rest(s) && s["condemned_chunks"] == 0;
     cluster.wait_status("everything is at rest", LONG, rest);
     agree(&cluster, &DATA);
+
     let others: Vec<&str> = DATA.into_iter().filter(|node| *node != "data-3").collect();
     // Stop one node under maintenance, so that no repair starts: exactly its pieces are reported missing.
     cluster.run(&["node", "maintenance", "data-3", "--for", "10min"]);
     cluster.devnet("stop", "data-3", &[]);
     cluster.wait_status("it is missed", LONG, |s| chunks(s, &["warning"]) > 0);
     agree(&cluster, &others);
+
     let before = slots(&cluster.json(&["status"]), "data-3");
     cluster.run(&["node", "maintenance", "data-3", "--end"]);
     cluster.wait_status("it is replaced", LONG, |s| {
         slots(s, "data-3") == 0 && rest(s)
     });
     agree(&cluster, &others);
-    // Each of its slots moved exactly once, and every move completed.
+
+    // Each slot of data-3 moved exactly once, and every move completed.
     wait_until("the events tell of it", LONG, || {
         let moved = events(&cluster, "slots_move");
         let lost: Vec<Value> = moved
@@ -139,10 +145,12 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
             .collect();
         sum(&lost) == before && sum(&events(&cluster, "moves_arrived")) == sum(&moved)
     });
+
     let down = events(&cluster, "disk_down");
     let status = cluster.json(&["status"]);
     let told: Vec<&Value> = down.iter().map(|e| &e["disk"]).collect();
     assert_eq!(told, [&disk(&status, "data-3", "disk-1")["id"]]);
+
     // The node returns, receives its share of about 330 slots, and drops pieces that now belong elsewhere.
     cluster.devnet("start", "data-3", &[]);
     cluster.wait_status("it is used again", LONG, |s| {
@@ -150,6 +158,7 @@ fn status_metrics_and_events_agree_with_a_count_of_what_is_on_the_disks() {
     });
     agree(&cluster, &DATA);
     assert_eq!(events(&cluster, "disk_back").len(), 1);
+
     files.retain(|(cid, _)| cluster.json_any(&["file", "show", cid]) != Value::Null);
     assert_eq!(files.len(), 7);
     cluster.assert_deep(&files);

@@ -34,6 +34,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         &file,
         &["b/one & two", "--chunk-size", "64K", "--ack", "all"],
     );
+
     let links = links(&cluster);
     assert_eq!(links.len(), 3);
     let stranger = Reader {
@@ -53,6 +54,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     ] {
         assert_eq!(stranger.get(path).0, 401, "{path}");
     }
+
     let readers: Vec<Reader> = links.iter().map(|link| Reader::sign_in(link)).collect();
     let used = links[0]
         .strip_prefix("http://")
@@ -81,6 +83,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     };
     let all: Vec<&Reader> = readers.iter().collect();
     wait_until("all members and the command agree", LONG, || agree(&all));
+
     // The metrics and `wmall top` show the same numbers.
     let metrics_and_top_agree = || {
         let stable = cluster.json(&["status"])["chunks"]["stable"]
@@ -97,6 +100,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
             && cluster.metric(&leader, "wmall_chunks{grade=\"stable\"}") == stable
     };
     wait_until("so do the metrics and `top`", LONG, metrics_and_top_agree);
+
     let killed = cluster.leader();
     cluster.devnet("kill", &killed, &[]);
     cluster.wait_status("another member leads", LONG, |s| {
@@ -106,6 +110,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
             .iter()
             .any(|m| m["leader"] == true)
     });
+
     let left: Vec<&Reader> = readers
         .iter()
         .filter(|r| TcpStream::connect(&r.address).is_ok())
@@ -126,16 +131,19 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         seats.contains("id=\"validators\"") && seats.matches("4 of 4").count() == 4,
         "{seats}"
     );
+
     let block = reader.page(&format!("/blocks/{height}"));
     assert!(
         block.contains("validators have signed") && block.matches(">succeeded</td>").count() == 1,
         "{block}"
     );
     assert_eq!(reader.get("/blocks/999999").0, 404);
+
     cluster.devnet("kill", "validator-4", &[]);
     wait_until("the page has the chain's findings", LONG, || {
         reader.page("/").contains("CHAIN_AT_RISK")
     });
+
     assert!(
         reader
             .page("/nodes/data-1")
@@ -152,6 +160,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         assert!(status == 422 && !page.contains("<b>"), "{page}");
     }
     assert_eq!(reader.get("/nodes/data-9").0, 404);
+
     let bucket = reader.page("/buckets/b");
     assert!(
         bucket.contains("one &#38; two") && bucket.contains(&format!("/files/{cid}")),
@@ -162,6 +171,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
             && reader.page("/buckets/b?prefix=one+%26").contains(&cid)
     );
     assert!(!reader.page("/buckets/b?prefix=two").contains(&cid));
+
     cluster.put(&cluster.write("note", b"a note"), &["b/notes/\"n\" & m"]);
     wait_until("this member has the note", LONG, || {
         reader.page("/buckets/b").contains("notes/")
@@ -171,6 +181,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         reader.page("/buckets/b").contains(download)
             && reader.page(download).ends_with("\r\n\r\na note")
     );
+
     let page = reader.page(&format!("/files/{cid}"));
     assert!(
         page.contains("5 chunks of 64.0 KiB") && page.matches("<circle").count() == 9,
@@ -210,6 +221,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
         );
         url = format!("https://{}/", dashboard["listen"].as_str().unwrap());
     });
+
     let identity = Path::new(&config).with_file_name("identity");
     let browse = |with: &[&str]| {
         let mut curl = Command::new("curl");
@@ -224,10 +236,12 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let [certificate, key] =
         ["cert.pem", "key.pem"].map(|file| identity.join(file).display().to_string());
     let as_eve = || browse(&["--cert", &certificate, "--key", &key]);
+
     wait_until("her certificate is enough", LONG, || {
         as_eve().contains("eve (viewer)")
     });
     assert!(browse(&[]).contains("Sign in"));
+
     cluster.run(&["node", "revoke", "eve"]);
     wait_until("her session ends with her certificate", LONG, || {
         eve.get("/").0 == 401
@@ -251,6 +265,7 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
         &cluster.write("file", &bytes(1, 3_000_000)),
         &["blocks/1.blk", "--chunk-size", "64K"],
     );
+
     let link = links(&cluster).remove(0);
     let url = link.split_once("/login").unwrap().0;
     let folder = wmall_tests::repository().join("tests");
@@ -267,6 +282,7 @@ fn a_browser_shows_a_death_by_itself_and_has_nothing_to_object_to() {
         )
         .output()
         .expect("no node; `make test-tools` installs it");
+
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stdout}{stderr}");
@@ -280,6 +296,7 @@ fn every_text_and_finding_has_a_translation() {
     let chinese = std::collections::BTreeMap::from_iter(
         catalogue.lines().filter_map(|line| line.split_once('\t')),
     );
+
     let files = ["insight/src", "dashboard/src", "dashboard/templates"]
         .map(|directory| wmall_tests::fixture::files_below(&root.join(directory)));
     let source = String::from_iter(

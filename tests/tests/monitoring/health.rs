@@ -68,19 +68,23 @@ fn broken_promises_are_named_until_they_hold_again() {
     let backups = cluster.path("backups");
     let mut files = cluster.put_files(1..3, 1 << 20, &["--chunk-size", "64K"]);
     wait_until("it is healthy", LONG, || is_healthy(&cluster));
+
     // Copy the disk of data-3, to roll it back later while keeping its start counter.
     let disk = cluster.disk("data-3");
     let before = PathBuf::from(cluster.path("before"));
     cluster.devnet("stop", "data-3", &[]);
     copy(&disk, &before);
     cluster.devnet("start", "data-3", &[]);
+
     let all_up = |s: &Value| (1..=4).all(|i| node(s, &format!("data-{i}"))["state"] == "up");
     cluster.wait_status("all of them answer", LONG, |s| all_up(s) && all_stable(s));
     files.extend(cluster.put_files(3..7, 1 << 20, &["--chunk-size", "64K"]));
+
     cluster.devnet("stop", "data-3", &[]);
     fs::copy(disk.join("starts"), before.join("starts")).unwrap();
     fs::remove_dir_all(&disk).unwrap();
     copy(&before, &disk);
+
     // Restart all members, so that no leader remembers the disk's journal position or the recent commits.
     MEMBERS
         .iter()
@@ -98,6 +102,7 @@ fn broken_promises_are_named_until_they_hold_again() {
         .iter()
         .for_each(|member| cluster.devnet("start", member, &[]));
     cluster.devnet("start", "data-3", &[]);
+
     // The missing pieces are detected and rebuilt, either by a read or by the comparison that follows the
     // start.
     files
@@ -107,6 +112,7 @@ fn broken_promises_are_named_until_they_hold_again() {
         cluster.run(&["events"]).contains("pieces_bad")
     });
     cluster.wait_status("and made anew", LONG, all_stable);
+
     // Make data-1 advertise a dead address. Wait until it is unresponsive first, or the new process would be
     // rejected as a duplicate.
     let silent = |s: &Value| node(s, "data-1")["state"] != "up";
@@ -117,7 +123,8 @@ fn broken_promises_are_named_until_they_hold_again() {
         drop(config.insert("advertise".into(), nowhere.as_str().into()))
     });
     cluster.devnet("start", "data-1", &[]);
-    // Its heartbeats arrive, but no other node can connect to it.
+
+    // The heartbeats of data-1 arrive, but no other node can connect to it.
     comes(
         &cluster,
         "NODE_UNREACHABLE",
@@ -126,6 +133,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     assert_eq!(node(&cluster.json(&["status"]), "data-1")["state"], "up");
     let metric = "wmall_health{code=\"NODE_UNREACHABLE\",severity=\"warning\"}";
     assert_eq!(cluster.metric(&cluster.leader(), metric), 1);
+
     cluster.devnet("stop", "data-1", &[]);
     cluster.wait_status("it is silent", LONG, silent);
     change(&cluster, "data-1", |config| {
@@ -133,6 +141,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     });
     cluster.devnet("start", "data-1", &[]);
     goes(&cluster, "NODE_UNREACHABLE");
+
     // Replace the backup directory with a regular file.
     let holds_some = || fs::read_dir(&backups).is_ok_and(|mut files| files.next().is_some());
     wait_until("backups are written", LONG, holds_some);
@@ -143,8 +152,10 @@ fn broken_promises_are_named_until_they_hold_again() {
     });
     comes(&cluster, "BACKUP_FAILED", "metadata-2");
     comes(&cluster, "BACKUP_STALE", "metadata-3");
+
     fs::remove_file(&backups).unwrap();
     goes(&cluster, "BACKUP_FAILED");
+
     // With one of three metadata nodes down, the cluster keeps working and `wmall health` reports the node.
     let leader = cluster.leader();
     let follower = MEMBERS
@@ -155,6 +166,7 @@ fn broken_promises_are_named_until_they_hold_again() {
     comes(&cluster, "MEMBERS_SILENT", follower);
     cluster.devnet("start", follower, &[]);
     goes(&cluster, "MEMBERS_SILENT");
+
     wait_until("it is healthy again", LONG, || is_healthy(&cluster));
     settings_are_changed_and_taken_back(&cluster);
     cluster.assert_deep(&files);
@@ -176,6 +188,7 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
         shown.contains("log.filter = \"debug\"") && shown.contains("repair.slots_to_disk = 16"),
         "{shown}"
     );
+
     for (node, setting) in [
         ("data-2", "scrub_pass=1h"),
         ("data-2", "log.filter=a=b=c"),
@@ -185,6 +198,7 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
             .fails(&["node", "set", node, setting])
             .expect(1, "bad_request");
     }
+
     let hang_up = |node: &str| cluster.signal(node, Signal::HUP);
     // Reloading an invalid file changes nothing.
     change(cluster, "data-2", |config| {
@@ -198,6 +212,7 @@ fn settings_are_changed_and_taken_back(cluster: &Cluster) {
             .contains("the reloaded configuration is invalid")
     });
     assert!(finding(cluster, "SETTINGS_CHANGED").is_some());
+
     change(cluster, "data-2", |config| drop(config.remove("nonsense")));
     ["data-2", "metadata-1"].into_iter().for_each(hang_up);
     goes(cluster, "SETTINGS_CHANGED");

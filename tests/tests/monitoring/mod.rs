@@ -49,6 +49,7 @@ fn check_metrics(cluster: &Cluster) {
             "{node} has {} bytes of metrics",
             text.len()
         );
+
         let names: BTreeSet<&str> = text
             .lines()
             .filter_map(|line| line.split(['{', ' ']).next())
@@ -58,6 +59,7 @@ fn check_metrics(cluster: &Cluster) {
             .filter(|name| !names.contains(*name))
             .collect();
         assert!(missing.is_empty(), "{node} has no {missing:?}");
+
         let mut check = Command::new("promtool")
             .args(["check", "metrics"])
             .stdin(Stdio::piped())
@@ -90,6 +92,7 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
         backup.insert("dir".into(), backups.display().to_string().into());
         backup.insert("every".into(), "1h".into());
     });
+
     // A backup has a temporary name until it is complete.
     let written = || {
         files_below(&backups)
@@ -99,16 +102,19 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     wait_until("a backup is written", LONG, || {
         backups.exists() && written().is_some()
     });
+
     let path = written().unwrap();
     let mut content = std::fs::read(&path).unwrap();
     let middle = content.len() / 2;
     content[middle] ^= 1;
     std::fs::write(&path, &content).unwrap();
+
     cluster.signal("validator-4", Signal::STOP);
     let clocks = is_there().then(|| Clocks::of(cluster, &["data-2"]));
     clocks
         .iter()
         .for_each(|clocks| clocks.set("data-2", "+20m"));
+
     let only_the_cause_pages = || {
         let told = prometheus.told();
         prometheus.firing().contains("WmallChainAtRisk")
@@ -116,6 +122,7 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
             && !told.contains("WmallChainAtRisk")
     };
     wait_until("only the cause pages", LONG, only_the_cause_pages);
+
     let codes = |findings: Value| {
         findings
             .as_array()
@@ -126,13 +133,15 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
     };
     assert!(codes(cluster.json_any(&["health"])).contains(&"CHAIN_AT_RISK".into()));
     prometheus.wait_told("VALIDATORS_SILENT", true);
-    // A muted cause hides no consequence.
+
+    // Once the cause is muted, the alert for its consequence is no longer suppressed.
     cluster.run(&["health", "mute", "VALIDATORS_SILENT", "--ttl", "1h"]);
     prometheus.wait_told("WmallChainAtRisk", true);
     cluster.run(&["health", "mute", "CHAIN_AT_RISK", "--ttl", "1h"]);
     prometheus.wait_told("WmallChainAtRisk", false);
     cluster.run(&["health", "unmute", "CHAIN_AT_RISK"]);
     prometheus.wait_told("WmallChainAtRisk", true);
+
     cluster
         .fails(&["node", "ok-to-stop", "validator-1"])
         .expect(5, "unsafe");
@@ -142,6 +151,7 @@ fn faults_are_told_until_they_are_over(cluster: &Cluster, prometheus: &Prometheu
             .json_any(&["node", "ok-to-stop", "validator-1"])
             .is_null()
     });
+
     prometheus.wait_told("BACKUP_UNVERIFIED", true);
     std::fs::remove_file(&path).unwrap();
     if let Some(clocks) = clocks {
@@ -168,6 +178,7 @@ fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Promet
     });
     drop(slow);
     cluster.devnet("start", "data-3", &[]);
+
     let wait_for = |state: &str| {
         cluster.wait_status("the node is known to be so", LONG, |s| {
             status::node(s, "data-2")["state"] == state
@@ -181,6 +192,7 @@ fn slow_disks_and_flapping_nodes_are_told(cluster: &Cluster, prometheus: &Promet
     }
     prometheus.wait_told("NODE_FLAPPING", true);
     prometheus.wait_told("DISK_SLOW", false);
+
     // The leader remembers flaps for an hour; another test covers that expiry. A new leader starts from zero.
     cluster.devnet("stop", &cluster.leader(), &[]);
     prometheus.wait_told("MEMBERS_SILENT", true);
@@ -236,6 +248,7 @@ fn rules_fire_and_clear_and_are_explained() {
             "{program} {arguments:?}: {stdout}{stderr}"
         );
     }
+
     let read = |path: &str| std::fs::read_to_string(rules().join(path)).unwrap();
     let rules = read("wmall.rules.yml");
     let tests = read("wmall.test.yml") + &read("days.test.yml");
@@ -253,6 +266,7 @@ fn rules_fire_and_clear_and_are_explained() {
             "docs/runbook.md says nothing of {alert}"
         );
     }
+
     let headings = docs.lines().filter(|line| line.starts_with('#'));
     let anchors: Vec<String> = headings
         .map(|line| {
@@ -296,6 +310,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
         let text = std::fs::read_to_string(units.join(&name)).unwrap();
         let path = folder.path().join(format!("wmall-{role}@test.service"));
         std::fs::write(&path, text.replace("/usr/bin/wmall", &program)).unwrap();
+
         for arguments in [
             &["verify", "--man=no"][..],
             &["security", "--offline=true", "--threshold=25"],
@@ -322,6 +337,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
     let log = folder.path().join("journal");
     let journal = std::fs::File::create(&log).unwrap();
     let stream = std::fs::metadata(&log).unwrap();
+
     let mut node = Command::new(&program)
         .args([
             "--config",
@@ -337,6 +353,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
         .stderr(journal)
         .spawn()
         .unwrap();
+
     let hear = |word: &str| {
         let mut bytes = [0; 256];
         while !String::from_utf8_lossy(&bytes).contains(word) {
@@ -346,12 +363,15 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
             bytes[length..].fill(0);
         }
     };
+
     hear("READY=1");
     hear("WATCHDOG=1");
+
     let asked = rustix::process::Pid::from_child(&node);
     rustix::process::kill_process(asked, rustix::process::Signal::TERM).unwrap();
     hear("STOPPING=1");
     assert!(node.wait().unwrap().success());
+
     let log = std::fs::read_to_string(log).unwrap();
     assert!(
         log.lines().any(|line| line.starts_with("<6>")),
@@ -367,6 +387,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     cluster.run(&["bucket", "create", "mirrored"]);
     cluster.run(&["mirror", "mirrored", "copy", "--max-lag", "1h"]);
     let prometheus = Prometheus::run(&cluster);
+
     let known = prometheus.get("/api/v1/label/__name__/values");
     let known: BTreeSet<&str> = known
         .as_array()
@@ -416,6 +437,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         let shown = || prometheus.value(&format!("count({expression})")).is_some();
         wait_until(&format!("{expression} has series"), LONG, shown);
     }
+
     let used =
         expressions.join(" ") + &std::fs::read_to_string(rules().join("wmall.rules.yml")).unwrap();
     let table = table_of_metrics(&prometheus);
@@ -449,6 +471,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         (5, &Value::from("unsafe")),
         "{error}"
     );
+
     // The same check for metadata nodes: a quorum must remain.
     cluster.json(&["node", "ok-to-stop", "metadata-1"]);
     let none_left = cluster.fails(&["node", "ok-to-stop", "metadata-1", "metadata-2"]);
@@ -456,6 +479,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         none_left.exit == 5 && none_left.stderr.contains("1 of 3 metadata nodes"),
         "{none_left:?}"
     );
+
     let leader = cluster.ops(&cluster.leader());
     assert_eq!(
         http_get(&leader, "/healthz?stop=data-1").unwrap(),
@@ -472,6 +496,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
         chunks > Some(0.0) && prometheus.value(stable) == chunks
     };
     wait_until("metrics and status agree", LONG, agrees);
+
     let leader = cluster.leader();
     cluster.devnet("kill", &leader, &[]);
     wait_until("another member leads", LONG, || {
@@ -494,6 +519,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     others
         .iter()
         .for_each(|other| cluster.devnet("kill", other, &[]));
+
     let is_alone = || prometheus.firing().contains("WmallNoLeader");
     wait_until("the loss of a majority is known", LONG, is_alone);
     assert!(
@@ -507,6 +533,7 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
             && told.contains("WmallNoLeader")
             && !told.contains("WmallProcessDown")
     });
+
     others
         .iter()
         .for_each(|other| cluster.devnet("start", other, &[]));
@@ -520,14 +547,17 @@ fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
             .all(|name| firing.contains(*name))
     });
     prometheus.wait_told("NODES_DOWN", true);
+
     cluster.run(&["health", "mute", "NODES_DOWN", "--ttl", "1h"]);
     prometheus.wait_told("NODES_DOWN", false);
+
     cluster.devnet("start", "data-1", &[]);
     wait_until("all is well", LONG, || {
         let firing = prometheus.firing();
         firing.contains("WmallWatchdog")
             && !firing.iter().any(|name| name.starts_with("WmallPromise"))
     });
+
     faults_are_told_until_they_are_over(&cluster, &prometheus);
     slow_disks_and_flapping_nodes_are_told(&cluster, &prometheus);
 }

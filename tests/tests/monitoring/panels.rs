@@ -52,10 +52,12 @@ fn stat_panels_show_the_present_and_treat_no_data_as_a_fault() {
                 .all(|target| target["instant"] == true),
             "{title}"
         );
+
         if panel["type"] == "table" {
             assert_eq!(panel["targets"][0]["format"], "table", "{title}");
             continue;
         }
+
         assert!(
             defaults["thresholds"]["steps"].is_array(),
             "{title} has Grafana's default of red from 80"
@@ -75,10 +77,12 @@ fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
     let cluster = Cluster::up_with(&["--data", "3", "--pgs", "16"]);
     cluster.put_files(0..1, 1000, &[]);
     let prometheus = Prometheus::run(&cluster);
+
     let files = || prometheus.series("wmall_files", 3600).len();
     wait_until("the leader is scraped", LONG, || files() == 1);
     cluster.devnet("kill", &cluster.leader(), &[]);
     wait_until("the next leader is scraped", LONG, || files() == 2);
+
     let of_cluster = [
         panels_of("wmall-capacity.json"),
         panels_of("wmall-cluster.json"),
@@ -102,6 +106,7 @@ fn panels_survive_a_leader_change_and_go_blank_in_an_outage() {
             }
         }
     }
+
     let table = expressions(
         of_cluster
             .iter()

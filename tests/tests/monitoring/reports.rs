@@ -1,4 +1,5 @@
-//! Tests the operators' reports on real nodes: causes, byte accounts, history, and plans that are carried out.
+//! Tests the operators' reports on real nodes: root causes of findings, the breakdown of used
+//! space, usage history, and the accuracy of capacity plans.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,6 +20,8 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().unwrap().iter()
 }
 
+/// Starts a cluster with the bucket `hot` in the default pool and the bucket `coded` in the
+/// erasure-coded pool `cold`.
 fn up(options: &str) -> Cluster {
     let cluster = Cluster::up_with(&words(options));
     cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 128"));
@@ -34,6 +37,7 @@ fn put(cluster: &Cluster, name: &str, content: &[u8]) {
     );
 }
 
+/// Runs a command with a user's configuration. Returns its JSON output, or `null` if there is none.
 fn as_user(config: &str, line: &str) -> Value {
     let output = wmall(&[&["--config", config, "-o", "json"], &words(line)[..]].concat());
     serde_json::from_slice(&output.stdout).unwrap_or_default()
@@ -48,6 +52,7 @@ fn dead_node_beside_a_drain_is_one_cause_and_undrain_fixes_it() {
     let cluster = &up("--metadata 1 --data 4 --down-grace 4s");
     put(cluster, "hot/a", &bytes(1, 1 << 20));
     put(cluster, "coded/a", &bytes(1, 1 << 20));
+
     cluster.limit_moves("metadata-1", 1);
     cluster.wait_heartbeats(1);
     cluster.run(&words("node drain data-4 --yes"));
@@ -162,6 +167,7 @@ fn accounts_are_exact_and_history_survives_the_leader() {
         });
         BTreeMap::from_iter(accounts.filter(|(_, bytes)| *bytes != 0)) == expected
     });
+
     let due_ms = cluster.json(&words("ls coded/removed --removed"))[0]["due_ms"]
         .as_u64()
         .unwrap();
@@ -181,6 +187,7 @@ fn accounts_are_exact_and_history_survives_the_leader() {
     wait_until("the bucket is recorded", LONG, || {
         items(&history()).any(|one| one["buckets"]["hot"] == 3000 - 2 * 64)
     });
+
     let last = items(&history()).last().unwrap().clone();
     cluster.devnet("kill", &cluster.leader(), &[]);
     cluster.wait_answer(
@@ -200,7 +207,7 @@ fn assert_close(what: &str, predicted: f64, actual: f64) {
     );
 }
 
-/// Returns the ratio without the space that awaits compaction.
+/// Returns the ratio of needed to total bytes, excluding the space that awaits compaction.
 fn compacted_ratio(report: &Value) -> f64 {
     let [needed, dead, total] =
         ["needed_bytes", "dead_bytes", "total_bytes"].map(|key| report[key].as_f64().unwrap());
@@ -241,6 +248,7 @@ fn plans_come_true() {
     cluster.reconfigure("metadata-1", |config| {
         drop(config.insert("suspect_after".into(), "11s".into()))
     });
+
     put(cluster, "hot/a", &even_content(0));
     put(cluster, "coded/a", &even_content(1 << 20));
     cluster.wait_heartbeats(1);
@@ -255,6 +263,7 @@ fn plans_come_true() {
             .as_f64()
             .unwrap()
     };
+
     let carry_out = |options: &str, nodes: std::ops::Range<u32>, change: &dyn Fn()| {
         let plan = cluster.json(&words(&format!("capacity plan {options}")));
         let before = backfilled(nodes.clone()) as f64 + 1.5 * cold_bytes();
@@ -280,7 +289,8 @@ fn plans_come_true() {
         );
     };
 
-    // No slot returns to a disk that still has its pieces, which would need no copy. The range has the nodes that receive data.
+    // The changes never return a slot to a disk that still has its pieces, because such a move
+    // would copy nothing. Each range lists the nodes that receive data.
     carry_out("--remove data-6", 1..6, &|| {
         drop(cluster.run(&words("node drain data-6 --yes")))
     });

@@ -14,6 +14,7 @@ fn has_whole_put(all: &[Span]) -> bool {
     else {
         return false;
     };
+
     let spans = || all.iter().filter(|span| span.trace == first.trace);
     let ids: BTreeSet<&str> = spans().map(|span| &span.id[..]).collect();
     let synced = spans().filter(|span| span.name == "write and sync");
@@ -31,6 +32,7 @@ fn secrets(folder: &Path) -> Vec<String> {
         if !is_key && name != "disk.json" {
             continue;
         }
+
         let text = std::fs::read_to_string(&path).unwrap();
         let found = match serde_json::from_str::<Value>(&text) {
             Ok(format) => vec![format["signing_key"].as_str().unwrap().to_string()],
@@ -54,6 +56,7 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
         .as_str()
         .unwrap()
         .to_string();
+
     let mut all = vec![
         (
             "the dashboard".to_string(),
@@ -68,6 +71,7 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
             cluster.run(&["-o", "json", "node", "token", "ls"]),
         ),
     ];
+
     for node in cluster.nodes() {
         all.push((
             format!("metrics of {node}"),
@@ -92,9 +96,11 @@ fn told(cluster: &Cluster, collector: &Collector) -> Vec<(String, String)> {
             String::from_utf8_lossy(&shown.stdout).into_owned(),
         ));
     }
+
     for path in files_below(&cluster.folder().join("logs")) {
         all.push((path.display().to_string(), read(&path)));
     }
+
     let processes = std::fs::read_dir("/proc").unwrap().filter_map(|entry| {
         let line = std::fs::read(entry.unwrap().path().join("cmdline")).ok()?;
         Some(String::from_utf8_lossy(&line).into_owned())
@@ -132,10 +138,12 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
             .output()
             .unwrap()
     };
+
     assert!(put(collector.address()).status.success());
     wait_until("the trace is whole", LONG, || {
         has_whole_put(&collector.spans())
     });
+
     for (name, value) in [
         ("OTEL_TRACES_SAMPLER", "always_off"),
         ("OTEL_SDK_DISABLED", "true"),
@@ -151,6 +159,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
             "{name}"
         );
     }
+
     let mut secrets = secrets(&cluster.folder());
     assert!(
         secrets.len() > 15,
@@ -164,6 +173,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         token.trim().to_string(),
         "planted-in-the-environment".into(),
     ]);
+
     for (place, text) in told(&cluster, &collector) {
         if place == "the bundle" {
             let parts = [
@@ -179,6 +189,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
                 "a bundle has the log and the tasks of each process"
             );
         }
+
         assert!(!text.is_empty(), "{place} is empty");
         for secret in &secrets {
             assert!(
@@ -187,6 +198,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
             );
         }
     }
+
     // A running node can switch to another collector, which also receives the spans of its background tasks.
     let second = Collector::start();
     cluster.run(&[
@@ -205,6 +217,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     cluster
         .fails(&["node", "set", "metadata-1", "traces.share=2"])
         .expect(1, "bad_request");
+
     cluster.run(&[
         "node",
         "set",
@@ -217,6 +230,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     wait_until("archiving is traced", LONG, || {
         second.spans().iter().any(is_archiving)
     });
+
     assert!(
         cluster
             .fails(&["node", "set", "validator-1", "listen=x"])
@@ -226,6 +240,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     cluster
         .fails(&["node", "set", "validator-9", "log=info"])
         .expect(1, "not_found");
+
     // The request ID in an error appears in the log of the node that rejected it, and the JSON log matches
     // its schema.
     cluster.reconfigure("metadata-1", |config| {
@@ -233,6 +248,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         log.insert("format".into(), "json".into());
         log.insert("filter".into(), "info,wmall_transport=debug".into());
     });
+
     let refused = cluster.fails(&["-o", "json", "get", "nowhere/nothing"]);
     let request =
         serde_json::from_str::<Value>(&refused.stderr).unwrap()["error"]["request"].clone();
@@ -249,13 +265,16 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
     lines()
         .iter()
         .for_each(|line| wmall_tests::schemas::check(&["log"], line));
+
     // An unreachable collector does not block commands.
     assert!(
         put(&format!("http://{}", wmall_runtime::ports::free().unwrap()))
             .status
             .success()
     );
-    // Nor does one that accepts the nodes' connections and never responds.
+
+    // A collector that accepts the nodes' connections and never responds does not block commands
+    // either.
     let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let setting = format!("traces.collector=http://{}", mute.local_addr().unwrap());
     cluster
@@ -263,6 +282,7 @@ fn a_trace_follows_a_put_down_to_the_disks_and_no_secret_is_told() {
         .iter()
         .for_each(|node| drop(cluster.run(&["node", "set", node, &setting])));
     assert!((0..5).all(|_| put(collector.address()).status.success()));
+
     metrics_can_be_closed_by_tls_and_a_token(&cluster);
 }
 
@@ -285,6 +305,7 @@ fn metrics_can_be_closed_by_tls_and_a_token(cluster: &Cluster) {
             cluster.write("ops.key", key.as_bytes()).into(),
         );
     });
+
     let code = |path: &str, token: &str| {
         let mut curl = Command::new("curl");
         curl.args([
@@ -307,6 +328,7 @@ fn metrics_can_be_closed_by_tls_and_a_token(cluster: &Cluster) {
         ]);
         String::from_utf8(curl.output().unwrap().stdout).unwrap()
     };
+
     wait_until("the token opens the metrics", LONG, || {
         code("/metrics", TOKEN) == "200"
     });
@@ -314,6 +336,7 @@ fn metrics_can_be_closed_by_tls_and_a_token(cluster: &Cluster) {
         ["/metrics", "/healthz", "/livez"].map(|path| code(path, "another")),
         ["401", "401", "200"]
     );
+
     let bundle = cluster.path("second.tar");
     cluster.run(&["support", "bundle", &bundle]);
     assert!(!String::from_utf8_lossy(&std::fs::read(bundle).unwrap()).contains(TOKEN));

@@ -52,6 +52,7 @@ impl Named {
             bridge: Bridge::up(nodes.len()),
             nodes,
         };
+
         let net = this.net().display().to_string();
         let mut args = vec!["cluster".to_string(), "init".into(), "--dir".into(), net];
         args.extend(
@@ -70,6 +71,7 @@ impl Named {
             "{}",
             String::from_utf8_lossy(&made.stderr)
         );
+
         this.write_hosts("");
         for name in MEMBERS.iter().chain(&founders) {
             let made = this.run(&["--config", &this.config_of(name), role_of(name), "init"]);
@@ -79,6 +81,7 @@ impl Named {
                 String::from_utf8_lossy(&made.stderr)
             );
         }
+
         MEMBERS
             .iter()
             .chain(&founders)
@@ -113,6 +116,7 @@ impl Named {
             "--advertise",
             &advertise,
         ];
+
         let joined = self
             .process(Some(self.nodes[name].machine), &[&init[..], &own].concat())
             .output()
@@ -174,6 +178,7 @@ impl Named {
         self.process(None, args).output().unwrap()
     }
 
+    /// Runs a client command that must succeed, and returns its trimmed output.
     fn command(&self, args: &[&str]) -> String {
         let config = self.net().join("client.toml").display().to_string();
         let output = self.run(&[&["--config", &config, "-q", "--timeout", "30s"], args].concat());
@@ -207,6 +212,7 @@ impl Named {
             .append(true)
             .open(log)
             .unwrap();
+
         let config = self.config_of(name);
         let mut command = self.process(
             Some(self.nodes[name].machine),
@@ -266,6 +272,7 @@ impl Named {
         self.command(&["meta", "member", "rm", &old.to_string()]);
         std::fs::remove_dir_all(self.net().join("nodes").join(name).join("data")).unwrap();
         self.renumber(name, host);
+
         let path = self.config_of(name);
         let mut config: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
         config.insert("join".into(), true.into());
@@ -283,6 +290,7 @@ impl Named {
         config.remove("advertise");
         config["listen"] = format!("[::]:{}", PORT + 50).into();
         std::fs::write(&path, config.to_string()).unwrap();
+
         let made = self.run(&["--config", &path, role_of(name), "init"]);
         assert!(
             made.status.success(),
@@ -317,6 +325,7 @@ impl Named {
         let content = bytes(seed, 300_000);
         std::fs::write(&file, &content).unwrap();
         let cid = self.command(&["put", "--ack", "all", &file.display().to_string()]);
+
         let out = self.folder.path().join("out").display().to_string();
         self.command(&["get", &cid, "-O", &out]);
         assert!(std::fs::read(out).unwrap() == content);
@@ -353,8 +362,10 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     if !wmall_tests::power::is_root() {
         return;
     }
+
     let mut cluster = Named::up();
     cluster.works(1);
+
     // A running data node and a running member switch address family. Then that member becomes the leader.
     for (name, host) in [("data-2", 52), ("metadata-2", 41)] {
         cluster.renumber(name, host);
@@ -363,10 +374,12 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
     }
     cluster.have_lead("metadata-2");
     cluster.works(3);
+
     // A replacement member at a new address becomes the leader. Clients find it despite stale configurations.
     cluster.replace_member("metadata-3", (3, 4), 43);
     cluster.have_lead("metadata-3");
     cluster.works(5);
+
     // Renumber all nodes while the whole cluster is down.
     let all: Vec<&'static str> = MEMBERS.into_iter().chain(DATA).collect();
     all.iter().for_each(|name| cluster.kill(name));
@@ -381,10 +394,12 @@ fn names_lead_to_nodes_wherever_they_are_by_now() {
         log.contains("does not match the cluster's member list"),
         "its file has the old port: {log}"
     );
+
     // Each name also resolves to a dead address, which is tried first.
     let dead = |name: &&'static str| format!("{} {name}.wmall.test\n", cluster.bridge.v6(200));
     cluster.write_hosts(&all.iter().map(dead).collect::<String>());
     cluster.works(5);
+
     // The names no longer resolve.
     std::fs::write(cluster.folder.path().join("hosts"), "127.0.0.1 localhost\n").unwrap();
     let config = cluster.net().join("client.toml").display().to_string();
@@ -426,6 +441,7 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     if !wmall_tests::power::is_root() {
         return;
     }
+
     let cluster = Cluster::up_with(&["--data", "3", "--pgs", "64"]);
     let files = cluster.put_files(1..3, 300_000, &[]);
     let all: Vec<&str> = MEMBERS.into_iter().chain(DATA).collect();
@@ -435,8 +451,11 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
         DATA.iter()
             .map(|_| wmall_runtime::ports::free().unwrap().to_string()),
     );
+
     all.iter()
         .for_each(|node| cluster.devnet("stop", node, &[]));
+    // Substitute through placeholders, because one member's new address is another member's old
+    // address.
     let renumber = |text: String| {
         let marked = before.iter().enumerate().fold(text, |text, (i, from)| {
             text.replace(from, &format!("<{i}>"))
@@ -451,6 +470,7 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     std::fs::write(cluster.config(), renumber(client.clone())).unwrap();
     all.iter()
         .for_each(|node| cluster.devnet("start", node, &[]));
+
     wait_until(
         "the members have agreed on their new addresses",
         LONG,
@@ -463,16 +483,19 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
     );
     let log = std::fs::read_to_string(cluster.folder().join("logs/metadata-1.log")).unwrap();
     assert!(log.contains("differs from the Raft membership"));
+
     files
         .iter()
         .for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.put(&cluster.write("in", &bytes(5, 300_000)), &["--ack", "all"]);
+
     // One correct member address in the client configuration is enough, whichever member leads.
     let one = client.replace(&before[0], &after[0]);
     std::fs::write(cluster.config(), one).unwrap();
     files
         .iter()
         .for_each(|(cid, content)| cluster.assert_content(cid, content));
+
     // An operator manually sets a member's address to another name for the same host.
     let port = after[1].rsplit_once(':').unwrap().1;
     cluster.run(&[
@@ -485,6 +508,7 @@ fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
         address_of(&cluster, "metadata-2"),
         format!("localhost:{port}")
     );
+
     let taken = cluster.fails(&[
         "meta",
         "member",

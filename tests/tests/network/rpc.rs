@@ -38,6 +38,7 @@ async fn fixture() -> Fixture {
     };
     // These tests read pieces that belong to no file, for which there are no grants.
     options.settings.first_feature_level = Some(wmall_proto::release::GRANTS - 1);
+
     let cluster = InProcess::up(&folder.path().join("net"), &options)
         .await
         .unwrap();
@@ -114,6 +115,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     let length = content.len() as u32;
     let (target, version) = fixture.primary(&chunk);
     let code = |answer: Result<Response, RpcError>| answer.map(|_| ()).map_err(|e| e.code);
+
     let stale = put(
         &client,
         &target,
@@ -122,6 +124,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     )
     .await;
     assert_eq!(code(stale), Err(ErrorCode::StaleRow));
+
     let future = put(
         &client,
         &target,
@@ -130,6 +133,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     )
     .await;
     assert_eq!(code(future), Err(ErrorCode::StaleRow));
+
     let wrong = put(
         &client,
         &target,
@@ -138,6 +142,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     )
     .await;
     assert_eq!(code(wrong), Err(ErrorCode::HashMismatch));
+
     let short = put(
         &client,
         &target,
@@ -146,6 +151,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     )
     .await;
     assert_eq!(code(short), Err(ErrorCode::BadRequest));
+
     let long = put(
         &client,
         &target,
@@ -154,6 +160,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     )
     .await;
     assert_eq!(code(long), Err(ErrorCode::BadRequest));
+
     let huge = put(
         &client,
         &target,
@@ -162,12 +169,14 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     )
     .await;
     assert_eq!(code(huge), Err(ErrorCode::OutOfBounds));
+
     let mut elsewhere = put_request(chunk, length, version);
     elsewhere.slot = 1;
     assert_eq!(
         code(put(&client, &target, elsewhere, &content).await),
         Err(ErrorCode::StaleRow)
     );
+
     let read = DataRequest::ReadPiece(whole(chunk)).into();
     let refused = client.call(&target, &read, TIMEOUT).await;
     assert_eq!(
@@ -175,6 +184,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
         Err(ErrorCode::NotFound),
         "nothing was kept of all that"
     );
+
     let right = put(
         &client,
         &target,
@@ -183,6 +193,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
     )
     .await;
     assert!(matches!(right, Ok(Response::Put(outcome)) if outcome.receipts.len() == 1));
+
     let read = ReadRequest {
         offset: length + 1,
         length: 1,
@@ -192,6 +203,7 @@ async fn data_nodes_take_only_what_is_what_it_says() {
         .call(&target, &DataRequest::ReadPiece(read).into(), TIMEOUT)
         .await;
     assert_eq!(code(beyond), Err(ErrorCode::RangeOutOfBounds));
+
     fixture.cluster.down().await;
 }
 
@@ -211,6 +223,7 @@ async fn a_piece_is_asked_of_one_disk() {
         .put(&mut content.as_slice(), &options)
         .await
         .unwrap();
+
     let chunk = ChunkId::of(&content);
     let (target, _) = fixture.primary(&chunk);
     let topology = fixture.store.topology();
@@ -243,6 +256,7 @@ async fn a_piece_is_asked_of_one_disk() {
         ]
         .map(Request::from)
     };
+
     let calls_of = calls(row.slots[0]);
     let [attest, check, read] = calls_of
         .each_ref()
@@ -260,6 +274,7 @@ async fn a_piece_is_asked_of_one_disk() {
         Ok(Response::Checked(PieceCheck::Good))
     ));
     assert!(matches!(read.await, Ok(Response::Piece { .. })));
+
     let calls_of = calls(row.slots[1]);
     let [attest, check, read] = calls_of
         .each_ref()
@@ -270,6 +285,7 @@ async fn a_piece_is_asked_of_one_disk() {
         Ok(Response::Checked(PieceCheck::Absent))
     ));
     assert_eq!(read.await.map_err(|e| e.code), Err(ErrorCode::NotFound));
+
     fixture.cluster.down().await;
 }
 
@@ -291,12 +307,14 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
         .put(&mut content.as_slice(), &options)
         .await
         .unwrap();
+
     let chunk = ChunkId::of(&content);
     let topology = fixture.store.topology();
     let pool = topology.pool_named(&"rs".parse().unwrap()).unwrap().id;
     let (_, row) = topology.row_of(pool, &chunk).unwrap();
     let node = topology.node_of(row.slots[0]).unwrap();
     let target = Target::data(&node.name, &node.address);
+
     let forged = vec![7u8; content.len() / 2];
     let digest = *blake3::hash(&forged).as_bytes();
     let shard = Some(wmall_proto::chunk::Shard {
@@ -309,11 +327,15 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
         ..put_request(chunk, forged.len() as u32, row.version)
     };
     let code = |answer: Result<Response, RpcError>| answer.map(|_| ()).map_err(|e| e.code);
+
+    // A client may not supply shards at all.
     let client = fixture.endpoint("identities/client");
     assert_eq!(
         code(put(&client, &target, request(shard), &forged).await),
         Err(ErrorCode::Denied)
     );
+
+    // A data node may send shards, but cannot replace a good shard.
     let other = topology
         .nodes
         .values()
@@ -328,6 +350,7 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
         code(put(&data, &target, request(shard), &forged).await),
         Err(ErrorCode::BadReceipt)
     );
+
     let odd = shard.map(|s| wmall_proto::chunk::Shard {
         chunk_length: s.chunk_length + 9,
         ..s
@@ -336,6 +359,7 @@ async fn clients_supply_no_shards_and_no_data_node_replaces_a_good_one() {
         code(put(&data, &target, request(odd), &forged).await),
         Err(ErrorCode::BadRequest)
     );
+
     let report = fixture
         .store
         .verify(&wmall_client::Source::File(put_before.id), true, None)
@@ -355,6 +379,7 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     let disk = topology.disks.values().next().unwrap();
     let root = fixture.cluster.layout().root().to_path_buf();
     let issuer = Issuer::load(&root.join("ca")).unwrap();
+
     // Act as the node that owns the disk.
     let folder = root.join("listing");
     issuer
@@ -368,6 +393,7 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
         node: metadata.name.clone(),
         address: metadata.address.clone(),
     };
+
     let list = MetadataRequest::ListMissing {
         disk: disk.id,
         groups: vec![],
@@ -379,6 +405,7 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
     else {
         panic!("it may ask for its own");
     };
+
     let close = |epoch| {
         let disk = disk.id;
         let receipts = vec![];
@@ -396,8 +423,10 @@ async fn a_listing_of_another_life_of_the_metadata_closes_nothing() {
         other.map_err(|e| e.code),
         Err(ErrorCode::PreconditionFailed)
     );
+
     let own = endpoint.call(&target, &close(epoch), TIMEOUT).await;
     assert!(own.is_ok(), "{own:?}");
+
     endpoint.close().await;
     fixture.cluster.down().await;
 }
@@ -414,6 +443,7 @@ fn the_bytes_of_calls_and_answers_stay_as_they_are() {
         lines += &format!("call {} {}\n", kind.as_str(), to_hex(&bytes));
         assert_eq!(codec::decode::<Request>(&bytes), Ok(request));
     }
+
     for answer in calls::an_answer_of_each() {
         let bytes = codec::encode(&answer);
         let name = format!("{answer:?}");
@@ -424,6 +454,7 @@ fn the_bytes_of_calls_and_answers_stay_as_they_are() {
         lines += &format!("answer {name} {}\n", to_hex(&bytes));
         assert_eq!(codec::decode::<Response>(&bytes), Ok(answer));
     }
+
     let known = include_str!("../../data/wire.txt");
     assert!(
         lines == known,
@@ -449,6 +480,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
             address: metadata.address.clone(),
         },
     ];
+
     for &role in Role::EVERY {
         // Use a new name, to test what any principal with this role may do, not what a particular node may.
         let folder = root.join(format!("matrix-{role}"));
@@ -457,6 +489,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
             .issue(&folder, role, &name, Duration::from_secs(600))
             .unwrap();
         let endpoint = Endpoint::client(&Identity::load(&folder).unwrap()).unwrap();
+
         for target in &nodes {
             for request in calls::one_of_each(wmall_runtime::clock::now_ms()) {
                 let answer = endpoint.call(target, &request, TIMEOUT).await;
@@ -466,6 +499,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
                 let kind = request.kind();
                 let case = format!("{role} calls {} of {}", kind.as_str(), target.node);
                 assert_eq!(denied, !role.may_call(kind), "{case}: {answer:?}");
+
                 // A call that the role permits still must not allow impersonation, bypass a scope, or crash
                 // the node.
                 let code = answer.as_ref().err().map(|e| e.code);
@@ -483,6 +517,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
         }
         endpoint.close().await;
     }
+
     // The client rejects a node whose certificate has a different name than expected.
     let client = fixture.endpoint("identities/client");
     let data_9 = NodeName::new("data-9").unwrap();
@@ -495,7 +530,8 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
         .call(&wrong, &MetadataRequest::Status.into(), TIMEOUT)
         .await;
     assert_eq!(answer.unwrap_err().code, ErrorCode::Denied);
-    // It also rejects a node with the right name but the wrong role.
+
+    // The client also rejects a node with the right name but the wrong role.
     let disguised = Target {
         role: Role::Metadata,
         node: data.name.clone(),
@@ -505,6 +541,7 @@ async fn every_call_of_every_role_is_answered_or_denied_as_the_table_says() {
         .call(&disguised, &MetadataRequest::Status.into(), TIMEOUT)
         .await;
     assert_eq!(answer.unwrap_err().code, ErrorCode::Denied);
+
     fixture.cluster.down().await;
 }
 
@@ -528,6 +565,7 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
         node: metadata.name.clone(),
         address: metadata.address.clone(),
     };
+
     let mut registered = Vec::new();
     let mut refused = 0;
     for round in 0..8u8 {
@@ -548,6 +586,7 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
             release: Release::own(),
             disks: (0..16).map(disk).collect(),
         };
+
         match endpoint
             .call(
                 &leader,
@@ -564,11 +603,13 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
             other => panic!("{other:?}"),
         }
     }
+
     assert_eq!(
         (registered.len(), refused),
         (64, 4),
         "as many disks as a node may have"
     );
+
     let full = |disk: &RegisteredDisk| DiskHeartbeat {
         disk: disk.id,
         incarnation: Incarnation([0; 16]),
@@ -596,6 +637,7 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
         feed: u64::MAX,
         feed_epoch: 0,
     };
+
     endpoint
         .call(
             &leader,
@@ -604,6 +646,7 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
         )
         .await
         .unwrap();
+
     let status = fixture.store.status().await.unwrap();
     assert_eq!(status.capacity.level, CapacityLevel::Safe);
     let hostile = status.nodes.iter().find(|n| n.name == name).unwrap();
@@ -618,12 +661,14 @@ async fn a_data_node_that_registers_without_end_fills_no_map_and_stops_no_put() 
             .iter()
             .any(|finding| finding.code == "LAYOUT_WAITING")
     );
+
     let content = wmall_tests::bytes(5, 3 << 20);
     let put = fixture
         .store
         .put(&mut content.as_slice(), &PutOptions::default())
         .await;
     assert!(put.is_ok(), "{put:?}");
+
     endpoint.close().await;
     fixture.cluster.down().await;
 }
@@ -648,6 +693,7 @@ async fn a_dropped_put_leaves_no_file_and_the_next_one_goes_well() {
             break;
         }
     }
+
     let summary = fixture
         .store
         .put(&mut content.as_slice(), &PutOptions::default())

@@ -1,4 +1,5 @@
-//! Tests the store, a gateway and the chain between cities: on slow and lossy lines, and with broken links.
+//! Tests the store, a gateway and the chain on a simulated wide-area network with slow, lossy and
+//! broken links.
 
 use std::io::Write;
 use std::process::Stdio;
@@ -10,6 +11,7 @@ use wmall_tests::{bytes, skip, wait_until};
 
 const MIB: usize = 1 << 20;
 
+/// Starts the sites on a simulated network, or returns `None` if the test must be skipped.
 fn up(quality: Quality) -> Option<Sites> {
     let can_run =
         rustix::process::geteuid().is_root() && std::path::Path::new("/dev/net/tun").exists();
@@ -72,13 +74,16 @@ fn store_gateway_and_chain_work_on_the_worst_supported_network() {
     let [_, follower, _] = sites.leader_and_followers();
     let s3 = sites.start_gateway(follower);
     sites.start_chain();
-    // Relaying this chunk takes longer than the timeouts of a put and of a relay. The chain shares the line.
+
+    // Relaying this chunk takes longer than both the put timeout and the relay timeout. The chain
+    // uses the same link meanwhile.
     let content = bytes(1, 4 * MIB);
     std::thread::scope(|scope| {
         scope.spawn(|| at(follower, || drop(s3.put("/files/large", &content))));
         sites.pay(follower);
     });
     sites.wait_repaired(follower);
+
     assert!(
         copies(&sites, content.len(), || assert_reads(
             &sites, follower, "large", &content
@@ -90,6 +95,7 @@ fn store_gateway_and_chain_work_on_the_worst_supported_network() {
         )) < 1.9
     );
     assert!(at(follower, || s3.call("GET /files/large").is(200)).body == content);
+
     let height = sites.pay(OFFICE);
     assert!(height < 10, "two payments took {height} blocks");
     sites.wait_validators("the payments are archived", |status| {
@@ -110,6 +116,7 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
         "--role client --name reader --scope files:read",
         "user init --dir reader",
     );
+
     // The least privileged token is enough to see the links.
     let full_token = std::fs::read(sites.path("token")).unwrap();
     std::fs::write(
@@ -117,6 +124,7 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
         sites.run(OFFICE, "chain token tokens ops --role visitor"),
     )
     .unwrap();
+
     sites.wan.cut(&[[leader, cut]]);
     let pair = |role: &str| format!("{role}-{} and {role}-{}", leader.min(cut), leader.max(cut));
     wait_finding(&sites, third, "LINK_BROKEN", &pair("metadata"));
@@ -129,6 +137,7 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
         &format!("validator-{cut}"),
     );
     wait_finding(&sites, third, "LINK_BROKEN", &pair("data"));
+
     let links = sites.run(cut, "dashboard login");
     let link = links
         .lines()
@@ -138,6 +147,7 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
     wait_until("the site's dashboard names the link", LIMIT, || {
         at(cut, || dashboard.get("/").1).contains(&pair("metadata"))
     });
+
     let config = wmall_client::ClientConfig::load(&sites.path("net/client.toml"))
         .unwrap()
         .chain
@@ -149,6 +159,7 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
             .block_on(network.home_or_nearest(leader - 1))
     });
     assert_ne!(home, leader - 1);
+
     for (node, code) in [
         (format!("data-{third}"), 5),
         (format!("validator-{third}"), 5),
@@ -158,11 +169,13 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
         let output = sites.attempt(third, &format!("node ok-to-stop {node}"));
         assert_eq!(output.status.code(), Some(code), "{node}: {output:?}");
     }
+
     let doctor = sites.json(third, "doctor").to_string();
     assert!(
         doctor.contains("no connection") && doctor.contains("round trip 6"),
         "{doctor}"
     );
+
     std::fs::write(sites.path("token"), full_token).unwrap();
     sites.pay(cut);
 
@@ -175,8 +188,10 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
     };
     assert!(reader("get files/small -O -").status.success());
     assert!(String::from_utf8_lossy(&reader("rm files/small").stderr).contains("files:write"));
+
     sites.run(third, "node revoke reader");
     assert!(!reader("get files/small -O -").status.success());
+
     sites.wan.cut(&[]);
     wait_healthy(&sites, cut);
 }
@@ -192,7 +207,8 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
         return;
     };
     let roles @ [leader, follower, _] = sites.leader_and_followers();
-    // To save time, the lines are fast until the chunks are sent.
+
+    // To save time, the links are fast until the chunks are sent.
     let mut command = sites.command("-q put - files/many --chunk-size 64K");
     let mut put = at(leader, || command.stdin(Stdio::piped()).spawn()).unwrap();
     put.stdin
@@ -200,6 +216,7 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
         .unwrap()
         .write_all(&bytes(2, 4000 << 16))
         .unwrap();
+
     sites.wan.set(Quality::WORST);
     assert!(put.wait().unwrap().success());
     assert_eq!(sites.leader_and_followers(), roles);
@@ -210,15 +227,18 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
     wait_until("another member leads", LIMIT, || {
         sites.attempt(follower, "bucket ls").status.success()
     });
+
     let content = sites.random_file("large", 12 * MIB);
     sites.run(OFFICE, "put large files/large");
     sites.pay(follower);
+
     std::fs::remove_dir_all(sites.path(&format!("net/nodes/validator-{leader}/data"))).unwrap();
     sites.run(
         leader,
         &format!("--config net/nodes/validator-{leader}/validator.toml validator init --rejoin"),
     );
     lost.iter().for_each(|node| sites.start(node));
+
     let height = sites.pay(follower);
     sites.wait_repaired(follower);
     sites.wait_validators("the wiped validator catches up", |status| {
@@ -242,6 +262,7 @@ fn reads_are_current_after_each_partition() {
     };
     let rounds =
         std::env::var("WMALL_ROUNDS").map_or(3, |rounds| rounds.parse::<usize>().unwrap().min(20));
+
     for round in 0..rounds {
         let [leader, first, second] = sites.leader_and_followers();
         let cuts = [[leader, first], [leader, second]];
@@ -253,6 +274,7 @@ fn reads_are_current_after_each_partition() {
                 .status
                 .success()
         });
+
         // A deposed leader still believes that it leads.
         let read = sites.attempt(leader, "-q --timeout 3s get files/value -O -");
         assert!(
@@ -261,6 +283,7 @@ fn reads_are_current_after_each_partition() {
         );
         assert_reads(&sites, first, "value", &content);
         assert_reads(&sites, OFFICE, "value", &content);
+
         sites.wan.cut(&[]);
         wait_healthy(&sites, leader);
     }
@@ -283,6 +306,7 @@ fn the_mailbox_works_on_the_worst_supported_network() {
     let Some(sites) = up(Quality::WORST) else {
         return;
     };
+
     sites.start_chain();
     let url = sites.start_mailbox(OFFICE);
     let message = |user: &str, command: &str| {
@@ -298,6 +322,7 @@ fn the_mailbox_works_on_the_worst_supported_network() {
         );
         output
     };
+
     let [payer, payee] = ["payer", "payee"].map(|user| sites.key(user).account().address());
     sites.run(
         OFFICE,
@@ -306,12 +331,15 @@ fn the_mailbox_works_on_the_worst_supported_network() {
     sites.run(OFFICE, "message register --key payer.key");
     sites.run(OFFICE, "message register --key payee.key");
     message("payee", &format!("follow {payer}"));
+
     let text = "茶".repeat(1365);
     let send = || message("payer", &format!("send --to {payee} {text}"));
     send();
+
     // A shop's staff share its quota, and can write at the same time.
     std::thread::scope(|scope| (0..SENDERS).for_each(|_| drop(scope.spawn(send))));
     assert_eq!(message("payee", "ls").matches(&text).count(), 1 + SENDERS);
+
     let findings = sites.json(OFFICE, &format!("health --mailbox {url}"));
     assert!(
         findings

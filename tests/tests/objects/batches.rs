@@ -71,6 +71,7 @@ async fn get_all(client: &Client, places: &[String]) -> Vec<Result<Vec<u8>, Erro
             .map_err(|e| e.code())?;
         Ok(content)
     };
+
     client
         .get_many(stream::iter(sources))
         .then(read)
@@ -93,6 +94,7 @@ async fn round_trip(client: &Client, prefix: &str, numbers: std::ops::Range<usiz
             .find(Result::is_err),
         None
     );
+
     assert!(
         get_all(client, &places)
             .await
@@ -126,6 +128,7 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     assert!((1..250).contains(&cluster.calls("write_batch")));
 
     each_item_has_its_own_result(&cluster).await;
+
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     cluster.run(&["bucket", "create", "coded", "--pool", "rs"]);
     let before = ["put", "read_batch"].map(|call| cluster.calls(call));
@@ -134,7 +137,7 @@ async fn small_files_share_calls_from_the_feature_level_on_and_fail_alone() {
     assert!(cluster.calls("put") - before[0] < 450);
     assert!(cluster.calls("read_batch") > before[1]);
 
-    // A node that hangs, and one that sends wrong bytes, are failed over item by item.
+    // Items fail over individually when a node hangs or sends wrong bytes.
     cluster.signal("data-1", Signal::STOP);
     let places: Vec<String> = (100..400).map(|n| format!("b/new-{n}")).collect();
     assert!(
@@ -167,6 +170,7 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
         &["b:write", "few:write", "readable:read"],
     ))
     .await;
+
     let file = |n: usize| match n % 10 {
         3 => (
             PutOptions {
@@ -184,6 +188,7 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
         ),
         _ => (to(&format!("b/mixed-{n}")), content(n)),
     };
+
     let results = put_all(&client, (0..200).map(file).collect()).await;
     for (n, result) in results.iter().enumerate() {
         match (n % 10, result.as_ref().err()) {
@@ -195,6 +200,7 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
     }
     let objects = |bucket| cluster.json(&["bucket", "show", bucket])[0]["objects"].clone();
     assert_eq!((objects("few"), objects("readable")), (5.into(), 0.into()));
+
     let place = |n: usize| {
         if n % 10 == 5 {
             "foreign/secret".into()
@@ -215,7 +221,7 @@ async fn each_item_has_its_own_result(cluster: &Cluster) {
     }
 }
 
-/// Makes calls that the SDK never would.
+/// Sends RPCs directly, including invalid requests that the SDK never sends.
 struct Raw {
     client: Client,
     endpoint: Endpoint,
@@ -235,6 +241,7 @@ impl Raw {
         } else {
             &self.leader
         };
+
         let mut call = self.endpoint.open(target, &request, TIMEOUT).await.unwrap();
         let _ = call.write(body.into()).await;
         call.finish()
@@ -252,6 +259,7 @@ impl Raw {
             .slots
             .iter()
             .position(|disk| topology.node_of(*disk).unwrap().name == self.data.node);
+
         let upload = UploadId::new(now_ms(), [3; 10]);
         let length = content.len() as u32;
         let row_version = row.version;
@@ -296,6 +304,7 @@ async fn nodes_check_every_item_and_every_limit() {
         leader,
         data,
     };
+
     chunks_are_checked(&raw).await;
     retried_writes_take_effect_once(&raw).await;
 
@@ -313,6 +322,7 @@ async fn nodes_check_every_item_and_every_limit() {
         RequestId::new(now_ms(), [0; 10]),
         NameCommand::Repin(wmall_proto::FileId([0; 32])),
     );
+
     for request in [
         Request::from(DataRequest::PutBatch(vec![put.clone(); MAX_DATA_ITEMS + 1])),
         DataRequest::PutBatch(vec![large; 9]).into(),
@@ -333,6 +343,7 @@ async fn nodes_check_every_item_and_every_limit() {
             Err(ErrorCode::OutOfBounds)
         );
     }
+
     for body in [&b"x"[..], b"xxx"] {
         assert_eq!(
             raw.call(DataRequest::PutBatch(vec![put.clone(); 2]), body.into())
@@ -352,6 +363,7 @@ async fn chunks_are_checked(raw: &Raw) {
     ];
     let mut puts = contents.each_ref().map(|content| raw.put(content));
 
+    // Item 1 is corrupted, item 2 has the wrong replica set version, and item 3 is too large.
     puts[2].row_version += 1;
     let mut body = contents.concat();
     body[contents[0].len()] ^= 1;
@@ -421,6 +433,7 @@ async fn retried_writes_take_effect_once(raw: &Raw) {
     };
     let request = RequestId::new(now_ms(), [1; 10]);
     let batch = MetadataRequest::WriteBatch(vec![Write::Name(request, command.clone()); 2]);
+
     for _ in 0..2 {
         put().await;
         assert_eq!(
@@ -428,6 +441,7 @@ async fn retried_writes_take_effect_once(raw: &Raw) {
             Ok(Response::Written(vec![Ok(Written::Done); 2]))
         );
     }
+
     assert_eq!(
         raw.call(MetadataRequest::Name { request, command }, Vec::new())
             .await,
@@ -449,6 +463,7 @@ async fn a_cancelled_call_does_not_use_up_the_timeout_of_the_next() {
         ..ClientConfig::load(Path::new(&cluster.config())).unwrap()
     };
     let client = Client::connect(&config).await.unwrap();
+
     // The response can arrive within the first poll if this thread is preempted.
     assert!((0..100).any(|_| futures_util::FutureExt::now_or_never(client.buckets()).is_none()));
     tokio::time::sleep(Duration::from_millis(config.timeout_ms)).await;

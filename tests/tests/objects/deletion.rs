@@ -46,6 +46,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     let cid = cluster.put(&file, &["b/one", "--chunk-size", "1M", "--ack", "all"]);
     let file = cluster.write("two", &two);
     cluster.put(&file, &["b/two", "--chunk-size", "1M", "--ack", "all"]);
+
     cluster.run(&["rm", "b/one"]);
     cluster
         .fails(&["get", "b/one", "-O", "-"])
@@ -59,11 +60,13 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
         ),
         (Some("one"), Some(&*cid))
     );
+
     cluster.run(&["undelete", "b/one"]);
     cluster.assert_content("b/one", &one);
     cluster
         .fails(&["undelete", "b/one"])
         .expect(1, "already_exists");
+
     // After the grace period, the file is gone by name and by ID, and its pieces are gone from every disk.
     cluster.run(&["bucket", "set", "b", "--undelete", "1s"]);
     cluster.run(&["rm", "b/one"]);
@@ -84,6 +87,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
             &(3_000_000 + manifest_bytes(3)).into()
         )
     );
+
     // A file without a name is removed and restored by its ID.
     let file = cluster.write("three", &bytes(3, 500_000));
     let pinned = cluster.put(&file, &["--ack", "all"]);
@@ -92,11 +96,13 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     cluster.run(&["verify", &pinned, "--deep"]);
     cluster.run(&["rm", &pinned, "--purge"]);
     cluster.wait_gone(&pinned);
+
     cluster.run(&["rm", "b/two", "--purge"]);
     cluster.run(&["bucket", "rm", "b"]);
     cluster.wait_status("nothing is left", Duration::from_secs(30), |s| {
         pieces(s) == [0, 0, 0]
     });
+
     // Put the file again right after its removal. It is complete, however far the deletion had progressed.
     let again = cluster.put(&file, &["--ack", "all"]);
     assert_eq!(again, pinned);
@@ -118,6 +124,7 @@ fn a_bucket_s_rules_hold() {
         "--max-objects",
         "2",
     ]);
+
     let first = cluster.put(&file, &["b/x", "--if-absent"]);
     cluster
         .fails(&["put", &other, "b/x", "--if-absent"])
@@ -127,10 +134,12 @@ fn a_bucket_s_rules_hold() {
     cluster
         .fails(&["bucket", "set", "b", "--retain", "1s"])
         .expect(1, "locked");
+
     cluster.put(&other, &["b/y"]);
     cluster
         .fails(&["put", &other, "b/z"])
         .expect(1, "quota_exceeded");
+
     cluster.run(&[
         "bucket",
         "set",
@@ -143,6 +152,7 @@ fn a_bucket_s_rules_hold() {
     cluster
         .fails(&["put", &other, "b/z"])
         .expect(1, "quota_exceeded");
+
     cluster.run(&["bucket", "set", "b", "--max-bytes", "none"]);
     wait_until("the retention is over", Duration::from_secs(20), || {
         let config = cluster.config();
@@ -162,6 +172,7 @@ fn a_bucket_s_rules_hold() {
         .fails(&["put", &file, "b/x", "--if-match", &first])
         .expect(1, "precondition_failed");
     cluster.assert_content("b/x", &bytes(2, 100_000));
+
     // The overwritten object becomes a noncurrent version.
     assert_eq!(
         cluster.json(&["ls", "b", "--removed"])[0]["object"]["file"],
@@ -179,6 +190,7 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
     let content = bytes(1, 8 << 20);
     let file = cluster.write("in", &content);
     cluster.put(&file, &["--chunk-size", "1M", "--ack", "all"]);
+
     let mut longer = content.clone();
     longer.extend(bytes(2, 1 << 20));
     let file = cluster.write("longer", &longer);
@@ -190,6 +202,7 @@ fn chunks_that_the_cluster_has_are_not_sent_again() {
     let cid = summary["id"].as_str().unwrap();
     cluster.assert_content(cid, &longer);
     cluster.run(&["verify", cid, "--deep"]);
+
     // A pipe cannot be read twice, so every chunk is sent. The resulting CID is the same.
     let piped = std::process::Command::new(wmall_tests::binary())
         .args([
@@ -228,6 +241,7 @@ fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
         .unwrap();
     let mut pipe = put.stdin.take().unwrap();
     pipe.write_all(&content).unwrap();
+
     let staged = || {
         let config = cluster.config();
         let output = wmall_tests::wmall(&["--config", &config, "-o", "json", "status"]);
@@ -238,12 +252,14 @@ fn an_upload_that_was_broken_off_leaves_nothing_for_long() {
         )
     };
     wait_until("pieces arrive", Duration::from_secs(30), || staged().0);
+
     put.kill().unwrap();
     put.wait().unwrap();
     drop(pipe);
     cluster.wait_status("the orphans are gone", Duration::from_secs(40), |s| {
         s["files"] == 0 && pieces(s) == [0, 0, 0]
     });
+
     let path = cluster.write("whole", &content);
     let cid = cluster.put(&path, &["--chunk-size", "1M", "--ack", "all"]);
     cluster.run(&["verify", &cid, "--deep"]);
@@ -263,6 +279,7 @@ fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
             &[&format!("b/{i}"), "--chunk-size", "1M", "--ack", "all"],
         );
     }
+
     let segments = |s: &Value| -> Vec<u64> {
         let nodes = s["nodes"].as_array().unwrap();
         nodes
@@ -271,6 +288,7 @@ fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
             .collect()
     };
     let before = segments(&cluster.json(&["status"]));
+
     cluster.devnet("kill", "data-3", &[]);
     for i in 0..6 {
         cluster.run(&["rm", &format!("b/{i}"), "--purge"]);
@@ -278,6 +296,7 @@ fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
     cluster.wait_status("two nodes have deleted", Duration::from_secs(40), |s| {
         pieces(s)[..2] == [3, 3]
     });
+
     // Restarting the metadata nodes drops the commit feed, so the returning node must ask about each of its
     // pieces.
     for i in 1..=3 {
@@ -294,6 +313,7 @@ fn a_node_that_was_away_hears_of_deletions_and_room_comes_back() {
             .zip(&before)
             .all(|(now, before)| now * 2 <= *before)
     });
+
     cluster.run(&["verify", &kept, "--deep"]);
     cluster.assert_content("b/keep", &bytes(100, 2 << 20));
 }

@@ -75,6 +75,7 @@ fn directories_are_copied_compared_and_removed() {
     }
     write(&source, "empty", b"");
     write(&source, "large", &bytes(1, 3 * MIB));
+
     assert_eq!(
         counts(&cluster.json(&["put", "-r", &source, "b/t/", "--chunk-size", "256K"])),
         [1108, 0, 0, 0, 0]
@@ -85,6 +86,7 @@ fn directories_are_copied_compared_and_removed() {
     );
     assert!(tree(&copy) == tree(&source));
     listing_by_delimiter(&cluster);
+
     cluster.run(&["rm", "-r", "b/t/many/1"]);
     for root in [&source, &copy] {
         fs::remove_dir_all(format!("{root}/many")).unwrap();
@@ -93,6 +95,7 @@ fn directories_are_copied_compared_and_removed() {
         counts(&cluster.json(&["sync", &source, "b/t/", "--delete", "--max-delete", "100%"])),
         [0, 8, 733, 0, 0]
     );
+
     only_changes_are_sent(&cluster, &source, &copy);
     delete_spares_what_it_cannot_see(&cluster, &source);
     names_stay_inside_the_target(&cluster);
@@ -102,12 +105,14 @@ fn directories_are_copied_compared_and_removed() {
     cluster
         .fails(&["rm", "-r", "b/t/", "--purge"])
         .expect(5, "unsafe");
+
     let planned = cluster.json(&["rm", "-r", "b/t", "--dry-run"]);
     assert_eq!(
         counts(&cluster.json(&["rm", "-r", "b/t"]))[2],
         names(&planned).len() as u64
     );
     assert_eq!(names(&cluster.json(&["ls", "b/t"])), ["t2/x"]);
+
     cluster
         .fails(&["get", "-r", "b/t/", "-O", &copy])
         .expect(1, "not_found");
@@ -134,12 +139,14 @@ fn listing_by_delimiter(cluster: &Cluster) {
         names(&cluster.json(&["ls", "b/t/", "--delimiter", "/"])),
         top
     );
+
     for pair in top.windows(2) {
         assert_eq!(
             names(&cluster.json(&["ls", "b/t/", "-d", "/", "--limit", "1", "--after", pair[0]])),
             [pair[1]]
         );
     }
+
     assert_eq!(
         names(&cluster.json(&["ls", "b/t/many/", "-d", "none"])).len(),
         1100
@@ -147,7 +154,7 @@ fn listing_by_delimiter(cluster: &Cluster) {
 }
 
 fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
-    // Same size and modification time, other content.
+    // Change a file's content, but keep its size and modification time.
     let same_size = File::options()
         .write(true)
         .open(format!("{source}/a0"))
@@ -175,6 +182,7 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
             change("upload", "large")
         ])
     );
+
     let puts = cluster.calls("put");
     let reads = cluster.calls("read_piece");
     assert_eq!(
@@ -185,6 +193,7 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
         cluster.calls("put") - puts <= 3 * 5,
         "two small files, two chunks and a manifest block"
     );
+
     assert_eq!(
         counts(&cluster.json(&["sync", "b/t/", copy, "--delete"])),
         [3, 5, 1, 0, 0]
@@ -195,7 +204,7 @@ fn only_changes_are_sent(cluster: &Cluster, source: &str, copy: &str) {
     );
     assert!(tree(copy) == tree(source));
 
-    // And the reverse: a local file where an object needs a directory.
+    // The reverse case: a local file is in the way of a directory that an object needs.
     let other = cluster.path("other-copy");
     write(&other, "é ü", b"in the way");
     write(&other, "z/extra", b"extra");
@@ -210,6 +219,7 @@ fn delete_spares_what_it_cannot_see(cluster: &Cluster, source: &str) {
     write(source, "logs/1.log", b"log");
     write(source, "linked/x", b"x");
     cluster.run(&["sync", source, "b/t/"]);
+
     fs::remove_dir_all(format!("{source}/logs")).unwrap();
     fs::rename(format!("{source}/linked"), cluster.path("moved")).unwrap();
     symlink(cluster.path("moved"), format!("{source}/linked")).unwrap();
@@ -219,10 +229,12 @@ fn delete_spares_what_it_cannot_see(cluster: &Cluster, source: &str) {
         (counts(&summary), names(&summary["skips"])),
         ([0, 8, 0, 1, 0], vec!["linked"])
     );
+
     assert_eq!(
         counts(&cluster.json(&["sync", source, "b/t/", "--delete", "--include", "*.log"])),
         [1, 0, 1, 0, 0]
     );
+
     let empty = cluster.path("unmounted");
     cluster
         .fails(&["sync", &empty, "b/t/", "--delete"])
@@ -234,7 +246,7 @@ fn delete_spares_what_it_cannot_see(cluster: &Cluster, source: &str) {
         .expect(5, "unsafe");
     cluster.assert_content("b/t/linked/x", b"x");
 
-    // A file that fails may be the new name of an object.
+    // Nothing is deleted if a file fails to upload, because that file may be a renamed object.
     write(&empty, "re\nnamed", b"x");
     write(&empty, "good", b"x");
     cluster
@@ -244,6 +256,7 @@ fn delete_spares_what_it_cannot_see(cluster: &Cluster, source: &str) {
         names(&cluster.json(&["ls", "b/t/linked/"])),
         ["t/linked/good", "t/linked/x"]
     );
+
     cluster
         .fails(&["sync", "src/", "b/t/", "--delete"])
         .expect(2, "usage");
@@ -262,6 +275,7 @@ fn names_stay_inside_the_target(cluster: &Cluster) {
         format!("{target}/.part-link.wmall-part"),
     )
     .unwrap();
+
     let absolute = format!("{outside}/victim");
     let bad = [
         "../../victim",
@@ -275,6 +289,7 @@ fn names_stay_inside_the_target(cluster: &Cluster) {
     for name in bad.iter().chain(&["both", "good"]) {
         cluster.put(&file, &[&format!("b/evil/{name}")]);
     }
+
     let get = ["get", "-r", "b/evil/", "-O", &target];
     assert_eq!(names(&cluster.json_any(&get)["failures"]), bad);
     cluster.fails(&get).expect(1, "files_failed");
@@ -307,11 +322,13 @@ fn bad_files_fail_alone(cluster: &Cluster) {
             .unwrap()
             .success()
     );
+
     let summary = cluster.json_any(&["put", "-r", &source, "b/odd/"]);
     assert_eq!(
         (counts(&summary), names(&summary["failures"])),
         ([1, 0, 0, 1, 2], vec!["latin-\u{fffd}", "new\nline"])
     );
+
     let [good, absent, other] = [
         format!("{source}/good"),
         format!("{source}/absent"),
@@ -329,6 +346,7 @@ fn bad_files_fail_alone(cluster: &Cluster) {
         names(&cluster.json(&["ls", "b/several/"])),
         ["several/good", "several/other"]
     );
+
     cluster
         .fails(&["put", &good, &other, "b/one-name"])
         .expect(2, "usage");
@@ -344,6 +362,7 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
     files
         .iter()
         .for_each(|(name, size)| write(&source, name, &vec![0; *size]));
+
     let stored = |name: &str| {
         let output = wmall(&[
             "--config",
@@ -356,6 +375,7 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
         ]);
         output.status.success().then_some(output.stdout)
     };
+
     let mut watch = cluster.spawn(&[
         "sync",
         &source,
@@ -365,6 +385,7 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
         "--interval",
         "100ms",
     ]);
+    // Catch a failed assertion, so that the watching process is always killed.
     let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         wait_until("the first pass", LIMIT, || {
             stored("large").is_some() && stored("small").is_some()
@@ -399,6 +420,7 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
             }
             stop.store(true, Ordering::Relaxed);
         });
+
         fs::remove_file(format!("{source}/first")).unwrap();
         wait_until("the last versions are stored", LIMIT, || {
             stored("first").is_none()
@@ -407,9 +429,11 @@ fn watch_follows_a_directory_and_never_stores_a_torn_file() {
                     .all(|(name, content)| stored(&name) == Some(content))
         });
     }));
+
     watch.kill().unwrap();
     watch.wait().unwrap();
     outcome.unwrap();
+
     let versions = cluster.json(&["ls", "b/w/", "--removed"]);
     for version in versions
         .as_array()
@@ -433,6 +457,7 @@ fn interrupted_transfers_continue_with_what_is_missing() {
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
     let content = bytes(9, 24 * MIB);
     let file = cluster.write("large", &content);
+
     for pool in ["rs", "3x"] {
         abandon_upload(&cluster, pool, &content[..16 * MIB]);
         let summary = cluster.json(&[
@@ -460,6 +485,7 @@ fn interrupted_transfers_continue_with_what_is_missing() {
     let data = ["data-1", "data-2", "data-3"];
     data.iter()
         .for_each(|node| cluster.signal(node, Signal::STOP));
+
     let mut get = cluster.spawn(&["get", "b/large", "-O", &out]);
     wait_until("the part file exists", LIMIT, || Path::new(&part).exists());
     get.kill().unwrap();
@@ -472,6 +498,7 @@ fn interrupted_transfers_continue_with_what_is_missing() {
     let mut partial = content[..20 * MIB + 5].to_vec();
     partial[3 * MIB] ^= 1;
     fs::write(&part, partial).unwrap();
+
     let output = wmall(&["--config", &cluster.config(), "get", "b/large", "-O", &out]);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
@@ -494,6 +521,7 @@ fn abandon_upload(cluster: &Cluster, pool: &str, content: &[u8]) {
         before_commit: Some(Arc::new(move |_, _| Err(killed()))),
         ..PutOptions::default()
     };
+
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = Client::connect(&ClientConfig::load(Path::new(&cluster.config())).unwrap())
             .await

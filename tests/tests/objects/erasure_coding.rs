@@ -49,6 +49,7 @@ fn five_nodes_are_too_few_for_six_pieces() {
         "too_few_nodes",
     );
     assert!(refused.stderr.contains("6 nodes"), "{}", refused.stderr);
+
     let file = cluster.write("in", b"x");
     cluster
         .fails(&["put", &file, "--scheme", "rs:4+2"])
@@ -68,6 +69,7 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
         &cluster.write("small", b"hello"),
         &["--pool", "rs-4-2", "--ack", "all"],
     );
+
     let deep = cluster.json(&["verify", &cid, "--deep"]);
     // Ten chunks plus the manifest block, with six shards each.
     assert_eq!(
@@ -75,6 +77,7 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
         (&66.into(), &0.into()),
         "{deep}"
     );
+
     for (a, b) in [(1, 2), (3, 4), (5, 6), (1, 6), (2, 5)] {
         let a = format!("data-{a}");
         let b = format!("data-{b}");
@@ -86,6 +89,7 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
         cluster.devnet("start", &b, &[]);
     }
     all_stable(&cluster);
+
     // A put while a node is down misses one shard, which is rebuilt when the node returns.
     cluster.devnet("kill", "data-3", &[]);
     let later = bytes(2, 3 << 20);
@@ -95,6 +99,7 @@ fn any_two_of_six_may_go_and_a_lost_disk_is_made_anew_from_the_others() {
     );
     cluster.devnet("start", "data-3", &[]);
     all_stable(&cluster);
+
     // A wiped disk gets all its shards back, reconstructed from the other nodes' shards.
     cluster.wipe("data-4");
     all_stable(&cluster);
@@ -122,11 +127,13 @@ fn rotten_pieces_on_two_nodes_yield_no_wrong_byte_and_heal_by_being_read() {
         &["--scheme", "rs:4+2", "--ack", "all"],
     );
     all_stable(&cluster);
+
     for node in ["data-2", "data-5"] {
         cluster.devnet("kill", node, &[]);
         rot(&cluster, node, 300_000);
         cluster.devnet("start", node, &[]);
     }
+
     cluster.assert_content(&cid, &content);
     wait_until("all pieces are good again", Duration::from_secs(60), || {
         let deep = cluster.json_any(&["verify", &cid, "--deep"]);
@@ -154,11 +161,13 @@ fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
             content,
         ));
     }
+
     let kept = |i: usize| cluster.folder().join(format!("nodes/data-{i}/disk-1/map"));
     wait_until("data nodes keep the map", Duration::from_secs(20), || {
         (1..=6).all(|i| kept(i).exists())
     });
     all_stable(&cluster);
+
     for node in cluster.nodes() {
         cluster.devnet("kill", &node, &[]);
     }
@@ -167,6 +176,7 @@ fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
     for i in 2..=6 {
         cluster.devnet("start", &format!("data-{i}"), &[]);
     }
+
     let snapshot = cluster.path("rebuilt.snap");
     let seed = format!("data-2={}", cluster.address("data-2"));
     let rebuilt = cluster.json(&[
@@ -183,6 +193,7 @@ fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
         0,
         "{rebuilt}"
     );
+
     let config = metadata.join("metadata-node.toml").display().to_string();
     let restored = wmall(&[
         "--config", &config, "meta", "snapshot", "restore", &snapshot,
@@ -196,6 +207,7 @@ fn striped_files_come_back_from_data_nodes_alone_with_one_of_them_gone() {
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
+
     // The absent node reconstructs its shards, even though their digests are unknown.
     cluster.wipe("data-1");
     all_stable(&cluster);

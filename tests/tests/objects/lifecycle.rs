@@ -1,4 +1,4 @@
-//! Moves between pools and lifecycle rules, as docs/guides/archive.md uses them.
+//! Tests moves between pools and lifecycle rules, as docs/guides/archive.md uses them.
 
 use std::io::Read;
 use std::time::Duration;
@@ -40,6 +40,7 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     let run = |line: &str| cluster.run(&words(line));
     let json = |line: &str| cluster.json(&words(line));
     let s3 = S3::of(&cluster, "gateway-1");
+
     run("bucket create old --retain forever");
     run("bucket create secret --sealed");
     let large = bytes(1, 5 << 20);
@@ -54,6 +55,7 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     let upload = s3.begin_multipart("/old/parts");
     let part = s3.put(&format!("{upload}&partNumber=1"), b"part").is(200);
     let listed = json("ls old");
+
     // This download stalls on its pipe until the replicas are gone.
     let mut slow = cluster.spawn(&words("get old/large -O -"));
     slow.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
@@ -71,6 +73,7 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
         json("bucket move old --pool cold --older-than 1h --dry-run")["objects"],
         0
     );
+
     let writer = cluster.user("client", "writer", &["old:write"]);
     for denied in ["move old --pool cold", "lifecycle set old r --pool cold"] {
         assert!(
@@ -79,13 +82,16 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
                 .contains("requires")
         );
     }
+
     run("bucket move old --pool cold --rate 1K");
     cluster
         .fails(&words("bucket move old --pool cold"))
         .expect(1, "already_exists");
     assert_eq!(json("job pause 1")["state"], "paused");
     run("bucket lifecycle set old waits --pool cold");
-    // Once a later rule of another bucket has moved as much, this rule has had its turn.
+
+    // The rule `waits` must not overtake the paused job. Once a later rule in another bucket has
+    // moved the same amount of data, `waits` has had time to act.
     run("bucket create witness --pool 3x");
     cluster.put(
         &cluster.write("in", &bytes(2, large.len())),
@@ -103,16 +109,19 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
         "3x",
         "a rule overtook the paused job"
     );
+
     run("bucket lifecycle rm old waits");
     assert_eq!(json("job resume 1")["state"], "running");
     run("job cancel 1");
     assert_eq!(json("file show old/large")["pool"], "3x");
+
     run("bucket move old --pool cold --rate 2M");
     cluster.devnet("kill", &cluster.leader(), &[]);
     run("job watch 2 --wait 2m");
     run("bucket move secret --pool cold --wait");
     run("bucket move witness --pool cold --wait");
     assert_eq!(json("ls old"), listed);
+
     s3.complete(&upload, &[part.header("etag").into()]).is(200);
     // The upload was in progress, so its part is still in the old pool.
     assert_eq!(json("bucket move old --pool cold --wait")["slots"], 1);
@@ -126,6 +135,7 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
             .unwrap()
             .success()
     });
+
     for (name, content) in [
         ("old/large", &large[..]),
         ("old/empty", b""),
@@ -148,7 +158,7 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
     let files = [
         ("b/large", bytes(1, 5 << 20)),
         ("b/small", bytes(2, 900)),
-        // Its only chunk is also the first chunk of the large file.
+        // This file's only chunk is also the first chunk of the large file.
         (
             "b/start",
             bytes(1, 5 << 20)[..wmall_proto::chunk::DEFAULT_CHUNK_SIZE as usize].to_vec(),
@@ -157,6 +167,7 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
     for (name, content) in &files {
         cluster.put(&cluster.write("in", content), &[name, "--ack", "all"]);
     }
+
     let [backup, rebuilt] = ["backup.snap", "rebuilt.snap"].map(|name| cluster.path(name));
     let removed = [
         ("b/undone", bytes(3, 900)),
@@ -167,11 +178,13 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
         run(&format!("rm {name}"));
         (name, cid, content)
     });
+
     run(&format!("meta snapshot save {backup}"));
     removed
         .iter()
         .for_each(|(name, ..)| _ = run(&format!("undelete {name}")));
     cluster.put(&cluster.write("in", b""), &["b/tmp/x"]);
+
     cluster.devnet("kill", "data-3", &[]);
     run("bucket lifecycle set b tidy --prefix tmp/ --older-than 1s --expire");
     run("bucket lifecycle set b cool --older-than 1s --pool cold");
@@ -179,6 +192,7 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
         found.to_string().contains("MOVE_STALLED")
     });
     assert_eq!(cluster.json(&words("file show b/small"))["pool"], "3x");
+
     cluster.devnet("start", "data-3", &[]);
     wait_until_only_shards_are_left(&cluster);
     cluster.wait_answer(&["health"], "no finding", LONG, |found| {
@@ -191,6 +205,7 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
         "meta rebuild {rebuilt} --backup {backup} --data data-1={}",
         cluster.address("data-1")
     ));
+
     let config = cluster.node_config("metadata-1");
     std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
     restore_member(config.to_str().unwrap(), &rebuilt, None);
@@ -200,9 +215,11 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
         LONG,
         wmall_tests::status::all_stable,
     );
+
     for (name, content) in &files {
         cluster.assert_content(name, content);
     }
+
     let pinned = std::fs::read_to_string(cluster.path("rebuilt.files")).unwrap();
     for (name, cid, content) in &removed {
         assert!(

@@ -20,7 +20,8 @@ use wmall_tests::netns::{Cut, Namespaces};
 use wmall_tests::{Cluster, restore_member, wait_until, wmall};
 
 const CLIENTS: u64 = 16;
-/// The first callers have their own clients. The others share one, which combines their calls into batches.
+/// Number of callers that have their own `Client`. The others share one `Client`, which batches
+/// their calls.
 const OWN_CLIENTS: u64 = 4;
 const NAMES: u64 = 6;
 const MEMBERS: [&str; 3] = ["metadata-1", "metadata-2", "metadata-3"];
@@ -28,6 +29,7 @@ const LONG: Duration = Duration::from_secs(60);
 /// Number of responses that the cluster must give before each fault, and again after its repair.
 const ANSWERS: usize = 300;
 
+/// The operations of one round, each with the index of the object name that it used.
 type Log = Arc<Mutex<Vec<(u64, Operation)>>>;
 
 fn content(value: u64) -> Vec<u8> {
@@ -42,10 +44,12 @@ fn file_of(value: u64) -> FileId {
         .id()
 }
 
+/// A task that performs random operations and records their outcomes.
 struct Caller {
     store: Client,
     number: u64,
     rng: u64,
+    /// Counter that, together with `number`, makes each written value unique.
     next: u64,
     /// The last value seen for each name, used as the expected value of a compare-and-swap.
     seen: Vec<Option<u64>>,
@@ -85,6 +89,7 @@ impl Caller {
                 .await
                 .map(|_| Answer::Done)
         };
+
         let outcome = match ask {
             Ask::Put(value) => put(value, Condition::None).await,
             Ask::PutIfAbsent(value) => put(value, Condition::Absent).await,
@@ -98,6 +103,7 @@ impl Caller {
             }
             Ask::Get => self.get(bucket, name).await,
         };
+
         match outcome {
             Ok(answer) => answer,
             Err(error) => match (error.code(), ask) {
@@ -140,12 +146,14 @@ impl Caller {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
             }
+
             let name = self.roll(NAMES);
             let object = ObjectName::new(format!("{round}-{name}")).unwrap();
             let ask = self.choose(name);
             let from = now();
             let answer = self.perform(&bucket, &object, ask).await;
             let to = now();
+
             match (ask, answer) {
                 (Ask::Get, Answer::Value(value)) => self.seen[name as usize] = value,
                 (Ask::Put(v) | Ask::PutIfAbsent(v) | Ask::PutIfMatch(_, v), Answer::Done) => {
@@ -169,17 +177,17 @@ impl Caller {
     }
 }
 
-/// Flags that pause or extend the clients' current round.
+/// Flags that pause the callers or end the current round.
 #[derive(Default)]
 struct Pause {
     /// Set while no member is running. Each further command would only add an unknown outcome, which doubles
     /// the number of histories to search.
     no_cluster: AtomicBool,
-    /// Keeps the round running beyond `RUN`.
+    /// Set while the round lasts. The callers stop when the flag is cleared.
     goes_on: AtomicBool,
 }
 
-/// The cluster under test, whose members can be given faults.
+/// The cluster into whose metadata nodes faults are injected.
 enum Subject {
     /// An ordinary devnet, whose processes can be killed and frozen.
     Devnet(Box<Cluster>),
@@ -213,6 +221,7 @@ impl Subject {
             cluster.command(&["bucket", "create", "b"]);
             return Self::Namespaces(Box::new(cluster));
         }
+
         let cluster = Cluster::up_with(&["--data", "3"]);
         cluster.run(&["bucket", "create", "b"]);
         Self::Devnet(Box::new(cluster))
@@ -349,6 +358,7 @@ impl Subject {
         self.command(&agree);
         let (before, _) = self.reached(member);
         self.command(&agree);
+
         let mut runs = true;
         wait_until("the member takes part, or ends", LONG, || {
             runs = self.runs(member);
@@ -452,6 +462,7 @@ impl Subject {
             )
         });
         let (.., most) = ends.into_iter().max().unwrap();
+
         let snapshot = self
             .config()
             .with_file_name("left.snap")
@@ -467,6 +478,7 @@ impl Subject {
             "--local",
             &snapshot,
         ]);
+
         let mut life = None;
         for member in MEMBERS {
             // The copy of the old member's data is useless to the restored member.
@@ -474,6 +486,7 @@ impl Subject {
             std::fs::remove_dir_all(self.data_of(member)).unwrap();
             life = restore_member(&self.config_of(member), &snapshot, life.as_deref());
         }
+
         MEMBERS.iter().for_each(|member| self.start(member));
         self.leader();
     }
@@ -495,6 +508,7 @@ impl Subject {
                 .unwrap()
         };
         let all: Vec<toml::Value> = MEMBERS.iter().map(|member| own(member)).collect();
+
         for member in MEMBERS {
             let mut config = read(member);
             config.insert("members".into(), all.clone().into());
@@ -509,10 +523,12 @@ impl Subject {
             .expect("a folder was copied in a round before");
         let data = self.data_of(&member);
         let said = self.said(&member).len();
+
         self.kill(&member);
         std::fs::remove_dir_all(&data).unwrap();
         copy_folder(&self.copy_of(&member), &data);
         self.start(&member);
+
         // Most rolled-back members exit before they join.
         wait_until("the member is up, or ends", LONG, || {
             !self.runs(&member) || self.said(&member)[said..].contains("metadata node started")
@@ -527,6 +543,7 @@ impl Subject {
                 "{member} ended, and not since it was put back: {said}"
             );
         }
+
         self.take_in(&member);
     }
 }
@@ -579,11 +596,13 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
     let bucket = BucketName::new("b").unwrap();
     let mut answered = 0;
     let mut unanswered = 0;
+
     for round in 0..runs {
         let log = Log::default();
         let start = Instant::now();
         let pause = Arc::new(Pause::default());
         pause.goes_on.store(true, Ordering::Relaxed);
+
         let mut clients = JoinSet::new();
         let shared = Client::connect(&config).await.unwrap();
         for number in 0..CLIENTS {
@@ -604,16 +623,19 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
             };
             clients.spawn(client.run(bucket.clone(), round, start, (log.clone(), pause.clone())));
         }
+
         let fault = subject.fault(round);
         tokio::task::block_in_place(|| {
             wait_for_answers(&log);
             subject.disturb(fault, &pause);
             wait_for_answers(&log);
         });
+
         pause.goes_on.store(false, Ordering::Relaxed);
         while let Some(ended) = clients.join_next().await {
             ended.unwrap();
         }
+
         let log = log.lock().unwrap();
         for name in 0..NAMES {
             let of_name: Vec<Operation> = log
@@ -626,9 +648,11 @@ async fn every_answer_is_one_that_a_single_register_could_have_given() {
                 "round {round}, {fault:?}, name {name}: {of_name:#?}"
             );
         }
+
         answered += answers(&log);
         unanswered += log.len() - answers(&log);
     }
+
     println!("{runs} runs, {answered} answers, {unanswered} without one");
     assert!(
         answered as u64 > runs * 100 && unanswered < answered,

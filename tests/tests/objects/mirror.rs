@@ -1,4 +1,4 @@
-//! Mirrors between clusters and through MinIO, as docs/guides/mirror.md uses them.
+//! Tests mirrors between clusters and through MinIO, as docs/guides/mirror.md uses them.
 
 use std::process::{Child, Command, Stdio};
 
@@ -26,6 +26,7 @@ struct Minio {
 }
 
 impl Minio {
+    /// Starts MinIO with the bucket `offsite`. Returns `None` if MinIO is not installed.
     fn start(cluster: &Cluster) -> Option<Self> {
         let directory = tempfile::tempdir().unwrap();
         let ip = cluster
@@ -37,6 +38,7 @@ impl Minio {
             .take()
             .unwrap()
             .to_string();
+
         let path = format!(
             "{}/target/tools/minio/bin:{}",
             wmall_tests::repository().display(),
@@ -60,6 +62,7 @@ impl Minio {
                 .inspect_err(|_| _ = wmall_tests::skip::unless(false, "minio is not installed"))
                 .ok()?,
         );
+
         let s3 = S3 {
             address,
             key: Some((KEY.into(), SECRET.into())),
@@ -69,6 +72,7 @@ impl Minio {
             std::net::TcpStream::connect(&s3.address).is_ok()
                 && s3.call("PUT /offsite").status == 200
         });
+
         Some(Self {
             s3,
             _process: process,
@@ -96,7 +100,8 @@ fn mirror(cluster: &Cluster, line: &str) -> Command {
     command
 }
 
-/// Returns the summary of a pass, or its error.
+/// Runs one mirror pass. Returns its JSON summary, or its stderr as a JSON string if it printed no
+/// summary.
 fn summary(command: &mut Command) -> Value {
     let output = command.output().unwrap();
     let summary: Value = serde_json::from_slice(&output.stdout)
@@ -142,6 +147,7 @@ fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
         )
     };
     put("b/绿茶");
+
     let sides = format!(
         "--source-config {} --dest-config {}",
         here.user("client", "m", &["b:read"]),
@@ -161,11 +167,13 @@ fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
         .unwrap(),
     );
     wait_until("the first pass", LONG, || cids(&there, "b").len() == 1);
+
     here.run(&words("seal rotate b"));
     put("b/later");
     wait_until("the second pass", LONG, || {
         cids(&there, "b") == cids(&here, "b")
     });
+
     drop(watching);
     for cluster in [&here, &there] {
         cluster.wait_answer(&["health"], "the lag", LONG, |found| {
@@ -177,6 +185,7 @@ fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
             .unwrap()
             .contains("wmall_mirror_lag_seconds{")
     );
+
     here.run(&words("mirror --forget b"));
     assert!(
         !here
@@ -192,6 +201,7 @@ fn a_sealed_bucket_is_mirrored_without_its_key_and_health_shows_the_lag() {
             .to_string()
             .contains("none was removed")
     );
+
     there.fails(&words("get b/later -O -"));
     copy_reader_key(&here, &there);
     for name in ["b/绿茶", "b/later"] {
@@ -207,6 +217,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
     let Some(minio) = Minio::start(&cluster) else {
         return;
     };
+
     let large = bytes(1, 17 << 20);
     let headers = [("content-type", "text/plain"), ("x-amz-meta-tea", "green")];
     let expires = "Wed, 21 Oct 2099 07:28:00 GMT";
@@ -224,11 +235,13 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
             .put(&format!("/offsite/in/{name}"), content)
             .is(200);
     }
+
     assert_eq!(minio.mirror(&cluster, "s3://offsite/in own")["copied"], 3);
     assert_eq!(
         minio.mirror(&cluster, "s3://offsite/in own --verify")["unchanged"],
         3
     );
+
     cluster.run(&words("bucket create small"));
     cluster.put(&cluster.write("in", b"x"), &["small/x"]);
     assert_eq!(
@@ -264,6 +277,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
             .unwrap()
             .success()
     );
+
     let operator = S3::of(&cluster, "gateway-1");
     let app = S3 {
         key: minio.s3.key.clone(),
@@ -273,9 +287,11 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
         app.call("GET /own/page").is(200).header("etag"),
         original.header("etag")
     );
+
     let long = "x".repeat(1900);
     app.send("PUT /own/long", &[("x-amz-meta-long", &long)], b"long")
         .is(200);
+
     cluster.run(&["key", "rm", KEY]);
     wait_until("the key is rejected", LONG, || {
         app.call("GET /own/page").status == 403
@@ -291,6 +307,8 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
             7
         );
     }
+
+    // Corrupt the copy in MinIO, but keep the metadata that the mirror wrote.
     let copy = minio.s3.call("GET /offsite/out/page");
     let own = [
         "x-amz-meta-wmall-cid",
@@ -306,6 +324,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
         minio.mirror(&cluster, "s3://offsite/out back")["failures"][0]["code"],
         "corrupt"
     );
+
     assert_eq!(
         minio.mirror(&cluster, "own s3://offsite/out --verify")["copied"],
         1
@@ -318,6 +337,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
         long
     );
     assert_eq!(operator.call("GET /back/page").header("expires"), expires);
+
     cluster.run(&words("rm own/.wmall/bucket.json"));
     // MinIO cannot store a key such as `a//b`, so the gateway is the source.
     let (key, secret) = operator.key.clone().unwrap();
@@ -340,6 +360,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
     let Some(minio) = Minio::start(&lost) else {
         return;
     };
+
     let json = |line: String| lost.json(&words(&line));
     let key = lost
         .folder()
@@ -356,6 +377,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
         .map(|_| pay()["height"].as_u64().unwrap())
         .max()
         .unwrap();
+
     let balance = || json(format!("chain account {payee}"))["holdings"][0]["balance"].clone();
     let wait_for_all = |what, holds: &dyn Fn(&Value) -> bool| {
         lost.wait_answer(&words("chain status"), what, LONG, |status| {
@@ -367,6 +389,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
     wait_for_all("the archive", &|status| {
         status["persisted_height"].as_u64() >= Some(last)
     });
+
     let verified = json(format!(
         "chain genesis verify --dir {}/genesis",
         lost.folder().display()
@@ -380,7 +403,9 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
             0
         );
     }
-    // The disaster strikes when the mirrors have later certificates, but not their blocks.
+
+    // Before the cluster is lost, mirror later checkpoint certificates without the blocks that they
+    // cover.
     let unmirrored = (0..12).map(|_| pay()["height"].as_u64().unwrap()).max();
     wait_for_all("later blocks", &|status| {
         status["persisted_height"].as_u64() >= unmirrored
@@ -398,6 +423,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
             "DELETE /offsite/{long}/checkpoints/.wmall/bucket.json"
         ))
         .is(204);
+
     // The restored chain lacks the last payments, and uses their heights again.
     lost.observe(|observer| observer.allow_forks(true));
     lost.nodes()
@@ -418,11 +444,13 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
     );
     copy_reader_key(&lost, &new);
     new.assert_content("secret/x", b"hidden");
-    // The validators read a moved archive as before.
+
+    // Validators must be able to read an archive that has moved to another pool.
     new.run(&words("pool create cold --scheme rs:2+1 --pgs 8"));
     new.run(&words(&format!(
         "bucket move {long} --pool cold --older-than 1ms --wait"
     )));
+
     for name in VALIDATORS {
         let store = new.user(
             "validator",
@@ -439,6 +467,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
         .unwrap();
         lost.devnet("start", name, &["--wipe"]);
     }
+
     wait_for_all("the archived blocks", &|status| {
         status["final_height"].as_u64() >= Some(last)
     });
@@ -446,6 +475,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
     wait_for_all("the same height", &|status| {
         status["final_height"] == height
     });
+
     VALIDATORS
         .iter()
         .for_each(|name| lost.devnet("stop", name, &[]));
@@ -460,6 +490,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
         .iter()
         .for_each(|name| lost.devnet("start", name, &[]));
     wait_for_all("votes", &|status| status["state"] == "active");
+
     assert_eq!(balance(), 25);
     assert!(
         json(format!("chain block {}", first["height"]))
@@ -476,6 +507,7 @@ fn a_chain_comes_back_from_its_mirror_and_its_keys() {
             wmall_tests::reboot::mark_rebooted(&lost.node_config(name).with_file_name("data")) >= 2
         );
     }
+
     VALIDATORS
         .iter()
         .for_each(|name| lost.devnet("start", name, &[]));

@@ -12,6 +12,7 @@ fn real_files_come_back_identical() {
     let Some(folder) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else {
         return;
     };
+
     let mut files: Vec<PathBuf> = std::fs::read_dir(&folder)
         .unwrap()
         .map(|e| e.unwrap().path())
@@ -19,6 +20,7 @@ fn real_files_come_back_identical() {
         .collect();
     files.sort();
     assert!(!files.is_empty(), "{} holds no files", folder.display());
+
     let cluster = Cluster::up_with(&["--pgs", "1024", "--validators", "4"]);
     cluster.run(&["bucket", "create", "real"]);
     let mut stored = Vec::new();
@@ -34,12 +36,14 @@ fn real_files_come_back_identical() {
             stored.push((cid, name, std::fs::read(file).unwrap()));
         }
     }
+
     cluster.devnet("kill", "data-1", &[]);
     cluster.devnet("kill", "data-4", &[]);
     for (cid, name, content) in &stored {
         cluster.assert_content(cid, content);
         cluster.assert_content(name, content);
     }
+
     cluster.devnet("start", "data-1", &[]);
     cluster.devnet("start", "data-4", &[]);
     cluster.wait_status("all stable", Duration::from_secs(30), |s| {
@@ -48,6 +52,7 @@ fn real_files_come_back_identical() {
     for (cid, ..) in &stored {
         cluster.run(&["verify", cid, "--deep"]);
     }
+
     let key = cluster
         .folder()
         .join("accounts/operator.key")
@@ -58,6 +63,7 @@ fn real_files_come_back_identical() {
         .map(|file| file.display().to_string())
         .collect();
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
+
     // `--check` reads each file back from the blocks and compares it.
     let ingest = [&["chain", "ingest", "--key", &key, "--check"], &paths[..]].concat();
     let first = cluster.json(&ingest);

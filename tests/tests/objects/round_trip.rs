@@ -31,6 +31,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
         cluster.assert_content(&cid, &content);
         cluster.assert_content(&name, &content);
         cluster.run(&["verify", &cid, "--deep"]);
+
         let shown = cluster.json(&["file", "show", &cid]);
         assert_eq!(shown["size"], size);
         assert_eq!(
@@ -38,6 +39,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
             size.div_ceil(4 << 20)
         );
     }
+
     let listing = cluster.json(&["ls", "blocks/dir/"]);
     assert_eq!(listing.as_array().unwrap().len(), sizes.len());
     assert_eq!(
@@ -48,12 +50,14 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
             .len(),
         3
     );
+
     let bucket = &cluster.json(&["bucket", "show", "blocks"])[0];
     assert_eq!(bucket["objects"], sizes.len());
     assert_eq!(bucket["bytes"], sizes.iter().sum::<usize>());
     let status = cluster.json(&["status"]);
     assert_eq!(status["files"], sizes.len());
     assert_eq!(status["tickets"], 0);
+
     // These count chunks, not files: equal chunks are stored once, and the empty file has none. A manifest is
     // stored as an extra chunk, unless the file has exactly one chunk.
     let chunks = |size: usize| size.div_ceil(4 << 20);
@@ -73,6 +77,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
         status["chunk_bytes"],
         sizes.iter().map(|s| s + manifest(*s)).sum::<usize>()
     );
+
     for format in ["table", "yaml"] {
         assert!(
             cluster
@@ -87,6 +92,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
         );
     }
     assert_eq!(cluster.json(&["node", "show", "data-1"])["state"], "up");
+
     cluster
         .fails(&["bucket", "rm", "blocks"])
         .expect(1, "not_empty");
@@ -95,6 +101,7 @@ fn files_of_all_sizes_come_back_and_every_command_tells_of_them() {
     cluster
         .fails(&["bucket", "show", "empty"])
         .expect(1, "not_found");
+
     // The SDK's example program works.
     let config = cluster.config();
     let file = cluster.write("in", &bytes(99, 300_000));
@@ -110,12 +117,14 @@ fn ids_are_the_same_everywhere_and_chunks_are_stored_once() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     let content = bytes(7, 300_000);
     let file = cluster.write("in", &content);
+
     // This CID was computed by an independent implementation of docs/formats.md.
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);
     assert_eq!(
         cid,
         "bagaybqabdyql6cw274ijorunqr7eos2f3tsojw6glfo54dmvwefifo64c3ftgwq"
     );
+
     assert_eq!(
         cluster.put(&file, &["--chunk-size", "64K", "--ack", "all"]),
         cid,
@@ -124,8 +133,10 @@ fn ids_are_the_same_everywhere_and_chunks_are_stored_once() {
     let manifest = 32 + 5 * 32;
     assert_eq!(cluster.json(&["status"])["chunk_bytes"], 300_000 + manifest);
     assert_eq!(cluster.json(&["status"])["files"], 1);
+
     let other = cluster.put(&file, &["--chunk-size", "128K"]);
     assert_ne!(other, cid, "the chunk size is part of the name");
+
     let stdin = std::process::Command::new(wmall_tests::binary())
         .args([
             "--config",
@@ -140,6 +151,7 @@ fn ids_are_the_same_everywhere_and_chunks_are_stored_once() {
         .output()
         .unwrap();
     assert_eq!(String::from_utf8(stdin.stdout).unwrap().trim(), cid);
+
     let chunk = cluster.json(&["file", "show", &cid])["chunks"][0]
         .as_str()
         .unwrap()
@@ -161,6 +173,7 @@ fn ranges_are_inclusive_and_end_with_the_file() {
         cluster.run(&["get", &cid, "--range", range, "-O", &out]);
         std::fs::read(out).unwrap()
     };
+
     for (first, last) in [
         (0, 0),
         (0, 99),
@@ -172,6 +185,7 @@ fn ranges_are_inclusive_and_end_with_the_file() {
     }
     assert_eq!(get("199990-"), content[199_990..]);
     assert_eq!(get("199990-999999"), content[199_990..]);
+
     for range in ["200000-200000", "200000-"] {
         cluster
             .fails(&["get", &cid, "--range", range, "-O", "-"])
@@ -195,6 +209,7 @@ fn a_download_loses_no_bytes_when_its_reads_are_cancelled() {
         .parse()
         .unwrap();
     let config = ClientConfig::load(Path::new(&cluster.config())).unwrap();
+
     // On one thread, no fetch can finish before the first poll.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -215,6 +230,7 @@ fn a_download_loses_no_bytes_when_its_reads_are_cancelled() {
             }
         }
     });
+
     assert!(read == content, "{} of {} bytes", read.len(), content.len());
 }
 
@@ -227,6 +243,7 @@ fn proofs_are_checked_offline() {
     let cid = cluster.put(&file, &["--chunk-size", "64K"]);
     let other = cluster.put(&file, &["--chunk-size", "128K"]);
     let chunk = cluster.write("chunk", &content[4 * 65_536..5 * 65_536]);
+
     let proof = cluster.write(
         "p.json",
         cluster.run(&["proof", &cid, "--chunk", "4"]).as_bytes(),
@@ -235,10 +252,12 @@ fn proofs_are_checked_offline() {
         .fails(&["proof", &cid, "--chunk", "6"])
         .expect(1, "not_found");
     drop(cluster.run(&["status"]));
+
     // The remaining commands need neither a cluster nor a configuration.
     let ok = |args: &[&str]| assert!(wmall(args).status.success(), "{args:?}");
     ok(&["verify-proof", &proof, "--cid", &cid]);
     ok(&["verify-proof", &proof, "--cid", &cid, "--data", &chunk]);
+
     wmall_fails(&["verify-proof", &proof, "--cid", &other]).expect(1, "bad_proof");
     let wrong = cluster.write("wrong", &content[..65_536]);
     wmall_fails(&["verify-proof", &proof, "--cid", &cid, "--data", &wrong]).expect(1, "bad_proof");

@@ -8,8 +8,8 @@ use wmall_tests::chain::ChainUsers;
 use wmall_tests::{Cluster, bytes, section, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(60);
-/// File size, one chunk each. Five fill a segment in any order, so a rebuilt disk fits the same number of
-/// them.
+/// Size of each test file, which is one chunk. Five files fill a segment in any order, so a rebuilt
+/// disk fits the same number of files.
 const FILE: usize = 6 << 20;
 /// Number of stored files at which the ratio passes 0.95 and validators can no longer write. They occupy 216 of a
 /// disk's 224 usable MiB: six full segments of 32 MiB, and four files in the seventh.
@@ -37,7 +37,8 @@ fn settled(cluster: &Cluster, bytes_put: u64) -> (f64, String) {
     ratio(cluster)
 }
 
-/// The leader computes the level once per heartbeat interval, and sends it in its next responses.
+/// Waits until the data nodes know the capacity level. The leader computes the level once per
+/// heartbeat interval, and sends it in its next responses.
 fn wait_until_nodes_know_the_level(cluster: &Cluster) {
     cluster.wait_heartbeats(3);
 }
@@ -67,6 +68,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     let cluster = Cluster::up_with(&[&options[..], &["--upload-grace", "10s"], &chain].concat());
     cluster.run(&["bucket", "create", "ledger"]);
     let validator = cluster.user("validator", "v1", &["ledger:write"]);
+
     let mut seed = 0;
     let mut seen = vec![];
     let mut files = vec![];
@@ -87,6 +89,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
             "6M",
         ])
     };
+
     // Write as an ordinary user until writes are rejected.
     let config = cluster.config();
     let stopped = loop {
@@ -94,6 +97,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         if !output.status.success() {
             break String::from_utf8_lossy(&output.stderr).to_string();
         }
+
         files.push(format!("ledger/c-{}", files.len() + 1));
         let (ratio, level) = settled(&cluster, (files.len() * FILE) as u64);
         let by_hand = (files.len() * FILE * 3) as f64 / (3.0 * 224.0 * f64::from(1 << 20));
@@ -102,11 +106,13 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
             (by_hand - 0.01..by_hand + 0.12).contains(&ratio),
             "{ratio} said, {by_hand} counted"
         );
+
         seen.push((ratio, level));
         if ratio >= 0.90 {
             wait_until_nodes_know_the_level(&cluster);
         }
     };
+
     assert!(
         stopped.contains("error[cluster_full]") && stopped.contains("wmall capacity"),
         "{stopped}"
@@ -116,6 +122,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         (0.90..0.95).contains(&at) && level == "writes_stopped",
         "{at} {level}"
     );
+
     let levels: Vec<&str> = seen.iter().map(|(_, l)| l.as_str()).collect();
     let first = |level: &str| {
         seen.iter()
@@ -126,11 +133,13 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         first("warning") >= 0.70 && first("danger") >= 0.85 && levels[0] == "safe",
         "{seen:?}"
     );
+
     let summary = cluster.json(&["status"])["summary"]
         .as_str()
         .unwrap()
         .to_string();
     assert!(summary.contains("only validators can write"), "{summary}");
+
     // Validators may write a little longer.
     let mut more = 0;
     for attempt in 0.. {
@@ -140,6 +149,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
             files.len(),
             ratio(&cluster)
         );
+
         let output = put(&validator, "v");
         if output.status.success() {
             more += 1;
@@ -156,16 +166,19 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
         }
         wait_until_nodes_know_the_level(&cluster);
     }
+
     assert!(
         more > 0 && ratio(&cluster).0 >= 0.95,
         "{more} {:?}",
         ratio(&cluster)
     );
+
     // Then the chain that archives here stalls and reports why.
     let users = ChainUsers::of(&cluster);
     let waiting = users.fill_until_the_chain_waits();
     let why = waiting["validators"][0]["archive_error"].as_str().unwrap();
     assert!(why.contains("full"), "{why}");
+
     // Lost pieces are still rebuilt.
     cluster.devnet("stop", "data-3", &[]);
     cluster.devnet("start", "data-3", &["--wipe"]);
@@ -183,6 +196,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     wait_until("and its heartbeats say so", LONG, || {
         ratio(&cluster).0 >= 0.95
     });
+
     // Reads and deletes still work, and deleting frees capacity.
     cluster.run(&["get", &files[0], "-O", &cluster.path("out")]);
     for file in &files[..files.len() / 2] {
@@ -192,6 +206,7 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     wait_until("everybody may write again", LONG, || {
         put(&config, "d").status.success()
     });
+
     assert!(
         Some(users.act()) > waiting["height"].as_u64(),
         "the chain goes on by itself"
@@ -216,6 +231,7 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
     cluster.run(&["bucket", "create", "b"]);
     let file = cluster.write("in", &bytes(1, 1 << 20));
     cluster.put(&file, &["b/before"]);
+
     let keep = |member: &str, reserve_bytes: i64| {
         cluster.reconfigure(member, |config| {
             section(config, "volume")
@@ -231,6 +247,7 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
         let config = cluster.config();
         wmall(&["--config", &config, "-q", "put", &file, "b/other"])
     };
+
     keep("metadata-1", 1 << 60);
     let named = |f: &Value| {
         f["what"]
@@ -241,6 +258,7 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
         finding().is_some_and(|f| named(&f) && f["severity"] == "warning")
     });
     cluster.put(&file, &["b/second"]);
+
     keep("metadata-2", 1 << 60);
     let refused = |stderr: &str| {
         stderr.contains("error[cluster_full]")
@@ -250,6 +268,7 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
         let output = try_to_put();
         !output.status.success() && refused(&String::from_utf8_lossy(&output.stderr))
     });
+
     let is_full = || {
         let findings = cluster.json_any(&["health"]);
         findings
@@ -260,11 +279,13 @@ fn without_room_for_metadata_only_what_makes_room_is_taken() {
     cluster
         .fails(&["bucket", "create", "other"])
         .expect(1, "cluster_full");
+
     // Reads, deletes and operator commands still work.
     cluster.run(&["get", "b/before", "-O", &cluster.path("out")]);
     cluster.run(&["rm", "b/before", "--purge"]);
     cluster.run(&["layout", "stage", "data-1/disk-1", "--weight", "90"]);
     cluster.run(&["layout", "revert"]);
+
     keep("metadata-2", 0);
     wait_until("everybody may write again", LONG, || {
         try_to_put().status.success()

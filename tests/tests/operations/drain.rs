@@ -39,11 +39,13 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
     let cluster = Cluster::up_with(&options);
     let mut files = cluster.put_files(1..7, 2 << 20, &["--chunk-size", "256K"]);
     cluster.wait_status("everything is stable", LONG, all_stable);
+
     let dry = cluster.json(&["node", "drain", "data-4", "--dry-run"]);
     assert!(
         dry["slots"].as_u64().unwrap() > 125 && dry["stuck"] == 0 && dry["draining"] == false,
         "{dry}"
     );
+
     let stop = AtomicBool::new(false);
     let served = std::thread::scope(|scope| {
         let clients = [1, 2, 3].map(|client| {
@@ -51,6 +53,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
             let stop = &stop;
             scope.spawn(move || serve(cluster, client, stop))
         });
+
         cluster.run(&["node", "drain", "data-4", "--wait", "5min"]);
         let staged = cluster.json(&["layout", "stage", "data-2/disk-1", "--weight", "50"]);
         let draft = staged["version"].to_string();
@@ -61,9 +64,11 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
                 && s["repair"]["moving"] == 0
                 && s["repair"]["waiting"] == 0
         });
+
         stop.store(true, Ordering::Relaxed);
         clients.map(|client| client.join().unwrap())
     });
+
     assert!(
         served.iter().all(|files| !files.is_empty()),
         "everybody was served"
@@ -72,10 +77,12 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
     cluster.wait_status("it holds nothing", LONG, |s| {
         slots(s, "data-4") == 0 && pieces(s, "data-4") == 0
     });
+
     // Stopping the drained node affects nothing.
     cluster.devnet("stop", "data-4", &[]);
     cluster.wait_status("everything is stable without it", LONG, all_stable);
     cluster.assert_deep(&files);
+
     cluster.devnet("start", "data-4", &[]);
     cluster.run(&["node", "undrain", "data-4"]);
     cluster.wait_status("it is used again", LONG, |s| {
@@ -88,6 +95,7 @@ fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty()
 fn a_drain_that_cannot_end_is_refused_and_changes_nothing() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "3"]);
     cluster.put(&cluster.write("in", b"x"), &[]);
+
     let dry = cluster.assert_refused(&["node", "drain", "data-1", "--dry-run"], 5, "unsafe");
     assert!(
         dry.stdout
@@ -117,9 +125,11 @@ fn a_drain_that_would_break_the_zone_rule_is_refused_and_changes_nothing() {
         &cluster.write("in", &bytes(1, 1 << 20)),
         &["--chunk-size", "64K"],
     );
+
     let refused = cluster.assert_refused(&["node", "drain", "data-2", "--yes"], 5, "unsafe");
     assert!(refused.stderr.contains("zone"), "{}", refused.stderr);
     cluster.assert_refused(&["disk", "drain", "data-3/disk-1"], 5, "unsafe");
+
     // The drain is allowed when another node in the same zone can take over.
     cluster.run(&["node", "drain", "data-1", "--wait", "2min"]);
     assert_eq!(slots(&cluster.json(&["status"]), "data-1"), 0);
@@ -144,6 +154,7 @@ fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
     cluster.run(&["pool", "create", "single", "--scheme", "1x", "--pgs", "16"]);
     let files = cluster.put_files(1..5, 2 << 20, &["--pool", "single", "--chunk-size", "64K"]);
     cluster.wait_status("data-2 has some of it", LONG, |s| pieces(s, "data-2") > 8);
+
     cluster.devnet("stop", "data-2", &[]);
     let held = segments::pieces(&cluster.disk("data-2"));
     held.values()
@@ -151,6 +162,7 @@ fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
         .unwrap()
         .rot();
     cluster.devnet("start", "data-2", &[]);
+
     let job = cluster.json(&["node", "drain", "data-2"])["job"].to_string();
     cluster.wait_status("all else is elsewhere", LONG, |s| {
         slots(s, "data-2") == 0 && s["repair"]["moving"] == 1 && chunks(s, &["lost"]) == 1
@@ -170,6 +182,7 @@ fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
             .any(|f| f["code"] == "CHUNKS_LOST"),
         "{findings}"
     );
+
     let config = cluster.config();
     let is_spoiled = |(cid, _): &(String, Vec<u8>)| {
         let got = wmall(&[
@@ -192,6 +205,7 @@ fn what_cannot_be_read_is_set_aside_and_the_rest_moves() {
     for (cid, content) in &whole {
         cluster.assert_content(cid, content);
     }
+
     cluster.run(&["rm", &spoiled[0].0, "--purge"]);
     let done = cluster.json(&["job", "watch", &job, "--wait", "2min"]);
     assert_eq!(done["state"], "done");

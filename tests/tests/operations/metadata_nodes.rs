@@ -37,6 +37,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     let after = bytes(2, 2_000_000);
     let file = cluster.write("before", &before);
     let kept = cluster.put(&file, &["b/kept", "--chunk-size", "1M", "--ack", "all"]);
+
     let snapshot = cluster.path("meta.snap");
     let summary = cluster.json(&["meta", "snapshot", "save", &snapshot]);
     assert_eq!(
@@ -49,11 +50,13 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     )
     .unwrap();
     assert_eq!(verified, summary);
+
     // Writes after the snapshot are lost when the metadata is restored.
     let file = cluster.write("after", &after);
     let lost = cluster.put(&file, &["b/lost", "--chunk-size", "1M", "--ack", "all"]);
-    // A corrupt snapshot is rejected, and so is a valid one on another cluster's node. Neither changes
-    // anything.
+
+    // Another cluster's node rejects the snapshot, and a corrupt snapshot fails verification.
+    // Neither attempt changes anything.
     let other = cluster.path("other");
     let names = [
         "--metadata",
@@ -76,6 +79,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
         "{}",
         refused.stderr
     );
+
     let content = std::fs::read(&snapshot).unwrap();
     for at in [0, 9, 20, content.len() / 2, content.len() - 1] {
         let mut rotten = content.clone();
@@ -87,6 +91,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
             "byte {at}"
         );
     }
+
     MEMBERS.iter().for_each(|m| cluster.devnet("kill", m, &[]));
     let mut life = None;
     for member in MEMBERS {
@@ -95,14 +100,17 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
             "--config", &config, "meta", "snapshot", "restore", &snapshot,
         ]);
         assert!(refused.stderr.contains("not empty"), "{}", refused.stderr);
+
         std::fs::remove_dir_all(data_of(&cluster, member)).unwrap();
         let mut foreign = content.clone();
         foreign[12] ^= 1;
         let foreign = cluster.write("foreign.snap", &foreign);
         wmall_fails(&["--config", &config, "meta", "snapshot", "restore", &foreign]);
+
         life = restore_member(&config, &snapshot, life.as_deref());
         assert!(life.is_some());
     }
+
     MEMBERS.iter().for_each(|m| cluster.devnet("start", m, &[]));
     cluster.wait_status("all nodes are heard of", Duration::from_secs(60), |s| {
         s["deletion_held"] == true
@@ -112,11 +120,13 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
                 .iter()
                 .all(|n| n["silent_ms"].is_number())
     });
+
     cluster.assert_content("b/kept", &before);
     cluster.run(&["verify", &kept, "--deep"]);
     cluster
         .fails(&["get", &lost, "-O", "-"])
         .expect(1, "not_found");
+
     // The lost file's pieces are still on disk, and new puts work.
     let pieces = |s: &Value| s["nodes"][0]["disks"][0]["pieces"].as_u64().unwrap();
     assert_eq!(pieces(&cluster.json(&["status"])), 4 + 3);
@@ -124,6 +134,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
     let new = cluster.put(&again, &["b/new", "--ack", "all"]);
     cluster.run(&["verify", &new, "--deep"]);
     cluster.run(&["rm", "b/new", "--purge"]);
+
     // The snapshot's replica sets are trusted only after the data nodes have checked their pieces.
     cluster.wait_status("the data nodes have looked", Duration::from_secs(40), |s| {
         s["chunks"]["stable"] != 0 && s["chunks"]["unavailable"] == 0 && s["chunks"]["lost"] == 0
@@ -133,6 +144,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
         s["deletion_held"] == false && pieces(s) == 4
     });
     cluster.run(&["verify", &kept, "--deep"]);
+
     let listed = cluster.json(&["meta", "snapshot", "ls"]);
     let listed = listed.as_array().unwrap();
     assert!(
@@ -153,6 +165,7 @@ fn metadata_is_saved_checked_and_restored_and_nothing_is_deleted_until_somebody_
 fn backups_are_written_by_the_clock_and_old_ones_go() {
     let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
     cluster.run(&["bucket", "create", "b"]);
+
     cluster.devnet("stop", "metadata-1", &[]);
     let config = config_of(&cluster, "metadata-1");
     let folder = cluster.path("backups");
@@ -160,6 +173,7 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
     let backup = format!("{text}\n[backup]\ndir = \"{folder}\"\nevery = \"1s\"\nkeep = 2\n");
     std::fs::write(&config, backup).unwrap();
     cluster.devnet("start", "metadata-1", &[]);
+
     let files = || -> Vec<String> {
         let listed = cluster.json(&["meta", "snapshot", "ls"]);
         let backups = listed
@@ -176,6 +190,7 @@ fn backups_are_written_by_the_clock_and_old_ones_go() {
         seen.extend(files());
         seen.len() >= 4
     });
+
     cluster.devnet("stop", "metadata-1", &[]);
     let files = std::fs::read_dir(&folder)
         .unwrap()
@@ -198,10 +213,12 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
     let content = bytes(1, 1_000_000);
     let file = cluster.write("in", &content);
     let cid = cluster.put(&file, &[]);
+
     for round in 0..2 {
         let name = cluster.leader();
         cluster.devnet("kill", &name, &[]);
         cluster.devnet("start", &name, &["--wipe"]);
+
         let members = cluster.json(&["meta", "member", "ls"]);
         let ids: Vec<u64> = members
             .as_array()
@@ -213,6 +230,7 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
         assert!(ids.contains(&(4 + round)), "an id is used once: {members}");
         cluster.assert_content(&cid, &content);
     }
+
     // The newest member counts towards a quorum: writes succeed with only it and one other member.
     let members = cluster.json(&["meta", "member", "ls"]);
     let of = |id: u64| -> String {
@@ -224,6 +242,7 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
     cluster.devnet("kill", victim, &[]);
     cluster.run(&["bucket", "create", "b"]);
     cluster.devnet("start", victim, &[]);
+
     cluster
         .fails(&["meta", "member", "rm", "99"])
         .expect(1, "not_found");
@@ -238,6 +257,7 @@ fn a_wiped_metadata_node_comes_back_as_another_and_members_are_added_and_removed
             "9",
         ])
         .expect(1, "already_exists");
+
     cluster.run(&["meta", "member", "rm", "4"]);
     assert_eq!(
         cluster
@@ -291,6 +311,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         cluster.put(&path, &["b/named", "--chunk-size", "1M", "--ack", "all"]),
         named.clone(),
     ));
+
     // The survivor is a follower, so it may hold entries without knowing that they were committed.
     let leader = cluster.leader();
     let survivor = MEMBERS.into_iter().find(|m| *m != leader).unwrap();
@@ -301,8 +322,9 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         std::fs::remove_dir_all(data_of(&cluster, member)).unwrap();
         std::fs::create_dir(data_of(&cluster, member)).unwrap();
     }
-    // While it runs without a leader, it can save a local snapshot, but offline commands on its directory are
-    // rejected.
+
+    // While the survivor runs without a leader, it can save a local snapshot, but offline commands
+    // on its directory are rejected.
     let running = cluster.path("running.snap");
     let local = ["meta", "snapshot", "save", "--local", &running];
     let client = cluster.config();
@@ -319,9 +341,11 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         on_folder(&config, &["meta", "snapshot", "verify", &running])["files"],
         4
     );
+
     let recover = ["--config", &config, "meta", "recover", "--from-survivor"];
     wmall_fails(&[&recover[..], &["--yes"]].concat()).expect(5, "unsafe");
     wmall_fails(&[&["--config", &config], &local[..]].concat()).expect(5, "unsafe");
+
     cluster.devnet("kill", survivor, &[]);
     let stopped = cluster.path("stopped.snap");
     let saved = on_folder(&config, &["meta", "snapshot", "save", "--local", &stopped]);
@@ -330,6 +354,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         (&4.into(), &1.into()),
         "{saved}"
     );
+
     let told = on_folder(
         &config,
         &["meta", "recover", "--from-survivor", "--dry-run"],
@@ -339,6 +364,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         (3, &saved["index"]),
         "{told}"
     );
+
     let refused = wmall_fails(&recover);
     assert!(
         refused
@@ -348,6 +374,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         "{}",
         refused.stderr
     );
+
     let recovered = on_folder(&config, &["meta", "recover", "--from-survivor", "--yes"]);
     let kept = PathBuf::from(recovered["kept"].as_str().unwrap());
     assert!(
@@ -355,6 +382,7 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         "the folder of before is kept: {recovered}"
     );
     wmall_fails(&[&recover[..], &["--yes"]].concat()).expect(5, "unsafe");
+
     cluster.devnet("start", survivor, &[]);
     cluster.wait_status(
         "all data nodes are heard of",
@@ -376,11 +404,13 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
             .len(),
         1
     );
+
     files
         .iter()
         .for_each(|(cid, content)| cluster.assert_content(cid, content));
     cluster.assert_content("b/named", &named);
     files.extend(cluster.put_files(5..6, 300_000, &[]));
+
     // The lost nodes rejoin as new members, and form a quorum without the survivor.
     for member in &lost {
         cluster.devnet("start", member, &["--wipe"]);
@@ -397,10 +427,12 @@ fn a_majority_that_is_lost_for_good_is_recovered_from_the_member_that_is_left() 
         (3, 2),
         "{members}"
     );
+
     cluster.devnet("kill", survivor, &[]);
     cluster.run(&["bucket", "create", "c"]);
     files.extend(cluster.put_files(6..7, 300_000, &[]));
     cluster.devnet("start", survivor, &[]);
+
     cluster.wait_status("the data nodes have looked", Duration::from_secs(60), |s| {
         s["chunks"]["stable"] != 0 && s["chunks"]["unavailable"] == 0 && s["chunks"]["lost"] == 0
     });
@@ -415,11 +447,13 @@ fn a_rotten_raft_log_is_refused_and_says_what_to_do() {
     for i in 0..20 {
         cluster.run(&["bucket", "create", &format!("b-{i}")]);
     }
+
     cluster.devnet("kill", "metadata-1", &[]);
     let log = data_of(&cluster, "metadata-1").join("raft/0000000000.seg");
     let mut content = std::fs::read(&log).unwrap();
     content[200] ^= 1;
     std::fs::write(&log, content).unwrap();
+
     let failed = wmall_fails(&[
         "--config",
         &config_of(&cluster, "metadata-1"),

@@ -27,11 +27,13 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
         .for_each(|member| cluster.limit_moves(member, 4));
     let files = put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
+
     let started = cluster.json(&["node", "drain", "data-2"]);
     assert_eq!(started["job"], 1, "{started}");
     wait_until("slots move", LONG, || {
         cluster.run(&["events"]).contains("slots_move")
     });
+
     let paused = cluster.json(&["job", "pause", "1"]);
     assert_eq!(paused["state"], "paused");
     // Moves in progress complete, and no new ones start.
@@ -40,6 +42,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
         .as_u64()
         .unwrap();
     assert!(held > 0, "it was over before it was paused");
+
     let findings = cluster.json_any(&["health"]);
     assert!(
         findings
@@ -50,6 +53,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
         "{findings}"
     );
     cluster.fails(&["health"]).expect(3, "health_warning");
+
     let muted = || {
         let findings = cluster.json_any(&["health"]);
         findings
@@ -66,12 +70,14 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
             .success()
     };
     wait_until("what is muted does not count", LONG, is_well);
+
     cluster.run(&["health", "unmute", "JOBS_PAUSED"]);
     assert_eq!(muted(), Some(false));
     cluster.run(&["health", "mute", "JOBS_PAUSED", "--ttl", "2s"]);
     wait_until("the mute runs out", LONG, || muted() == Some(false));
     cluster.fails(&["health"]).expect(3, "health_warning");
     cluster.assert_refused(&["health", "mute", "NO_SUCH_CODE"], 1, "not_found");
+
     let before = cluster.json(&["events", "--first", "1"]);
     assert!(!before.as_array().unwrap().is_empty(), "slots have moved");
     let mut following = cluster.spawn(&["-o", "json", "events", "-f", "--first", "1"]);
@@ -83,6 +89,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
         before.as_array().unwrap(),
         "who leads now has every line"
     );
+
     let resumed = cluster.json(&["job", "resume", "1"]);
     assert_eq!(
         (&resumed["state"], &resumed["number"]),
@@ -95,13 +102,16 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     );
     assert!(cluster.run(&["events"]).contains("job_done"));
     assert_follows(&mut following);
+
     cluster.assert_refused(&["job", "cancel", "1"], 1, "precondition_failed");
     cluster.assert_refused(&["job", "show", "77"], 1, "not_found");
     cluster.assert_refused(&["job", "pause", "77"], 1, "not_found");
+
     cluster.run(&["node", "undrain", "data-2"]);
     cluster.wait_status("it is used again", LONG, |s| {
         disk(s, "data-2", "disk-1")["slots"].as_u64() > Some(125)
     });
+
     let second = cluster.json(&["node", "drain", "data-3"]);
     let number = second["job"].to_string();
     cluster
@@ -113,6 +123,7 @@ fn a_job_is_paused_resumed_cancelled_and_outlives_its_leader() {
     );
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     assert!(disk(&cluster.json(&["status"]), "data-3", "disk-1")["slots"].as_u64() > Some(100));
+
     assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 2);
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
@@ -129,6 +140,7 @@ fn assert_follows(following: &mut Child) {
             .map_while(Result::ok)
             .try_for_each(|event| lines.send(event))
     });
+
     for number in 1.. {
         let event = read.recv_timeout(LONG).expect("the next event");
         assert_eq!(event["number"], number, "{event}");
@@ -136,6 +148,7 @@ fn assert_follows(following: &mut Child) {
             break;
         }
     }
+
     following.kill().unwrap();
     following.wait().unwrap();
 }
@@ -160,6 +173,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
     cluster.add_disk("data-1", "disk-2", &other, 512 << 20);
     let small = cluster.folder().join("small");
     cluster.add_disk("data-1", "disk-3", &small, 256 << 20);
+
     cluster.assert_refused(
         &[
             "disk",
@@ -195,6 +209,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
     );
     cluster.assert_refused(&["disk", "drain", "data-1/disk-9"], 1, "not_found");
     cluster.assert_refused(&["disk", "rm", "data-1/disk-1"], 5, "unsafe");
+
     // A dry run fails as the real command would, and changes nothing.
     let small = [
         "disk",
@@ -218,6 +233,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
         dry["stuck"] == 0 && dry["slots"].as_u64() > Some(0) && dry["draining"] == false,
         "{dry}"
     );
+
     // Declining the confirmation prompt changes nothing either.
     let (exit, told) = cluster.at_a_terminal(
         &[
@@ -234,6 +250,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
         "{exit} {told}"
     );
     assert_eq!(cluster.json(&["job", "ls"]).as_array().unwrap().len(), 0);
+
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
     let before = disk(&cluster.json(&["status"]), "data-1", "disk-1")["slots"]
         .as_u64()
@@ -248,6 +265,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
         "--wait",
         "3min",
     ]);
+
     let status = cluster.json(&["status"]);
     assert_eq!(disk(&status, "data-1", "disk-1")["slots"], 0);
     let job = &cluster.json(&["job", "ls"])[0];
@@ -256,6 +274,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
         (&"replace".into(), &"done".into()),
         "{job}"
     );
+
     // Remove the disk from the configuration, then from the cluster map.
     cluster.reconfigure("data-1", |config| {
         config["disks"]
@@ -271,6 +290,7 @@ fn a_disk_is_added_the_old_one_replaced_by_it_and_forgotten() {
             .len(),
         3
     );
+
     let (exit, told) = cluster.at_a_terminal(&["disk", "rm", "data-1/disk-1"], "y");
     assert_eq!(exit, 0, "{told}");
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
@@ -293,6 +313,7 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
     let cluster = Cluster::up_with(&["--pgs", "1024", "--metadata", "1", "--data", "5"]);
     put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
+
     cluster.assert_refused(
         &["layout", "stage", "data-1/disk-1", "--weight", "0"],
         1,
@@ -309,6 +330,7 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
         1,
         "precondition_failed",
     );
+
     let slots = |view: &Value, field: &str| {
         let disks = view["disks"].as_array().unwrap();
         disks.iter().find(|d| d["node"] == "data-1").unwrap()[field]
@@ -321,6 +343,7 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
         (&Value::Null, &0.into()),
         "{shown}"
     );
+
     let staged = cluster.json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
     assert!(
         slots(&staged, "draft_slots") < slots(&staged, "slots") * 7 / 10,
@@ -330,6 +353,7 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
         staged["bytes"].as_u64() > Some(0) && staged["zones"].as_array().unwrap().len() == 5,
         "{staged}"
     );
+
     let version = staged["version"].to_string();
     cluster.run(&["layout", "stage", "data-2/disk-1", "--weight", "90"]);
     cluster.assert_refused(
@@ -337,6 +361,7 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
         1,
         "precondition_failed",
     );
+
     cluster.run(&["layout", "revert"]);
     let staged = cluster.json(&["layout", "stage", "data-1/disk-1", "--weight", "50"]);
     cluster.assert_refused(
@@ -349,12 +374,14 @@ fn a_layout_is_staged_shown_and_applied_by_its_version() {
         cluster.json(&["layout", "apply", "--draft", &draft, "--dry-run"]),
         staged
     );
+
     cluster.run(&["layout", "apply", "--draft", &draft, "--yes"]);
     let foretold = slots(&staged, "draft_slots");
     cluster.wait_status("it is as was foretold", LONG, |s| {
         let now = disk(s, "data-1", "disk-1")["slots"].as_u64().unwrap();
         is_at_rest(s) && now.abs_diff(foretold) <= foretold / 20 + 1
     });
+
     // The new weight survives a restart.
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
@@ -381,6 +408,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     ]);
     put_some(&cluster);
     cluster.wait_status("everything is quiet", LONG, is_at_rest);
+
     cluster.run(&["node", "maintenance", "data-2", "--for", "10min"]);
     let held = disk(&cluster.json(&["status"]), "data-2", "disk-1")["slots"]
         .as_u64()
@@ -388,6 +416,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
     cluster.devnet("stop", "data-2", &[]);
     // Wait until the leader itself reports that the grace period has passed.
     cluster.wait_status("it is down", LONG, |s| s["nodes"][1]["state"] == "down");
+
     let status = cluster.json(&["status"]);
     assert_eq!(
         disk(&status, "data-2", "disk-1")["slots"].as_u64(),
@@ -405,11 +434,13 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
         codes.contains(&"NODES_IN_MAINTENANCE") && !codes.contains(&"NODES_DOWN"),
         "{findings}"
     );
+
     cluster.run(&["node", "maintenance", "data-2", "--end"]);
     cluster.wait_status("now it is", LONG, |s| {
         disk(s, "data-2", "disk-1")["slots"] == 0 && is_at_rest(s)
     });
     cluster.devnet("start", "data-2", &[]);
+
     cluster.run(&["pool", "create", "single", "--scheme", "1x", "--pgs", "64"]);
     // Store a single replica, which would be unreadable without the node that holds it.
     let content = bytes(9, 100_000);
@@ -420,6 +451,7 @@ fn a_node_in_maintenance_is_not_replaced_until_that_ends() {
         .to_string();
     let views = cluster.json(&["chunk", "show", &chunk]);
     let place = views[0]["pieces"][0]["node"].as_str().unwrap().to_string();
+
     cluster.assert_refused(&["node", "maintenance", &place], 5, "unsafe");
     cluster.run(&["node", "maintenance", &place, "--force"]);
     cluster.assert_refused(&["node", "maintenance", "data-9"], 1, "not_found");
@@ -441,6 +473,7 @@ fn grades_are_told_for_every_place() {
         "60s",
     ]);
     let files = put_some(&cluster);
+
     let file = cluster.json(&["file", "show", &files[0].0]);
     assert_eq!(
         (
@@ -449,26 +482,31 @@ fn grades_are_told_for_every_place() {
         ),
         (&13.into(), &13.into())
     );
+
     cluster.run(&["bucket", "create", "b"]);
     let named = cluster.write("named", &files[1].1);
     cluster.put(&named, &["b/one", "--chunk-size", "256K"]);
     assert_eq!(cluster.json(&["bucket", "grades", "b"])["stable"], 1);
+
     let node = cluster.json(&["node", "show", "data-1"]);
     assert_eq!(node["grades"]["lost"], "data-1");
     assert_eq!(
         node["grades"]["now"]["stable"], node["grades"]["without"]["warning"],
         "{node}"
     );
+
     let pool = cluster.json(&["pool", "ls"])[0]["name"]
         .as_str()
         .unwrap()
         .to_string();
     assert_eq!(cluster.json(&["pg", "ls", &pool]), serde_json::json!([]));
+
     cluster.devnet("kill", "data-3", &[]);
     cluster.wait_status("it is missed", LONG, |s| {
         s["chunks"]["warning"].as_u64() > Some(0)
     });
     assert_eq!(cluster.json(&["bucket", "grades", "b"])["warning"], 1);
+
     let status = cluster.json(&["status"]);
     let groups = cluster.json(&["pg", "ls", &pool]);
     let warned: u64 = groups
@@ -487,11 +525,13 @@ fn grades_are_told_for_every_place() {
         cluster.json(&["pg", "show", &pool, &one])[0]["grades"],
         groups[0]["grades"]
     );
+
     let disk = cluster.json(&["disk", "show", "data-1/disk-1"]);
     assert_eq!(
         disk["grades"]["without"]["danger"], status["chunks"]["warning"],
         "{disk}"
     );
+
     cluster
         .fails(&["disk", "show", "data-1/disk-7"])
         .expect(1, "not_found");
@@ -514,6 +554,7 @@ fn a_forecast_is_made_from_what_was_stored() {
         "1G",
     ]);
     assert_eq!(cluster.json(&["capacity", "forecast"]), Value::Null);
+
     cluster.reconfigure("metadata-1", |config| {
         config.insert("usage_sample_every".into(), "200ms".into());
     });
@@ -522,6 +563,7 @@ fn a_forecast_is_made_from_what_was_stored() {
         put_another(&cluster, &seed);
         s["forecast"]["growth_per_day"].as_i64() > Some(0)
     });
+
     let forecast = cluster.json(&["capacity", "forecast"]);
     let crossings = forecast["crossings"].as_array().unwrap();
     let at: Vec<u64> = crossings
@@ -533,6 +575,7 @@ fn a_forecast_is_made_from_what_was_stored() {
         forecast["peers"]["in_90_days"].as_u64() > Some(0)
             || forecast["peers"]["in_90_days"].is_null()
     );
+
     let findings = cluster.json_any(&["health"]);
     assert!(
         findings

@@ -1,5 +1,6 @@
-//! Runs the programs of the releases: with the current clients, and with a release's real clients
-//! against a new and an upgraded cluster and chain.
+//! Runs the test programs written for earlier releases, both with the current clients and with each
+//! release's own clients. The released clients run against a new cluster and chain, and against
+//! upgraded ones.
 
 use std::process::Command;
 
@@ -20,9 +21,9 @@ const LISTS_OTHER_STAFF: &str = "wmall member staff ls TEA";
 struct Release {
     commit: &'static str,
     protocol: u16,
-    /// The directories in `tests/releases/` whose programs its clients run, in that order.
+    /// The directories in `tests/releases/` whose programs this release's clients run, in order.
     programs: &'static [&'static str],
-    /// The options of a devnet that those programs need, beyond [`OPTIONS`].
+    /// The devnet options that the programs need in addition to [`OPTIONS`].
     options: &'static [&'static str],
 }
 
@@ -92,6 +93,7 @@ impl Release {
         let Some(built) = built_release(self.commit) else {
             return;
         };
+
         assert_eq!(
             cluster.json(&["upgrade", "status"])["feature_level"],
             wmall_proto::release::LEVELS.len()
@@ -142,6 +144,7 @@ fn both_releases_share_private_data(cluster: &Cluster, release: &Path) {
         record=$("$NEW" private put both file)
         "$NEW" private grant both "$("$NEW" chain key show net/accounts/merchant-1.key | grep -o 'wmall1[a-z0-9]*')" --rewrite
         "$OLD" private get both "$record" -O - --key net/accounts/merchant-1.key | cmp file"#;
+
     cluster.write("file", b"shared");
     cluster.run(&words("bucket create both --sealed"));
     let mut shell = Command::new("bash");
@@ -195,6 +198,7 @@ fn soak_health_reports_a_validator_of_0_2_0_on_a_new_chain() {
     let cluster = &Cluster::up_with(&words(
         "--metadata 1 --data 1 --scheme 1x --validators 4 --segment-blocks 0",
     ));
+
     cluster.devnet("stop", "validator-4", &[]);
     succeeds(
         Command::new(release.join("wmall"))
@@ -204,6 +208,7 @@ fn soak_health_reports_a_validator_of_0_2_0_on_a_new_chain() {
     cluster.wait_answer(&["health"], "the validator is reported", LONG, |health| {
         health.to_string().contains("VALIDATOR_OUTDATED")
     });
+
     ChainUsers::of(cluster).act();
     cluster.devnet("stop", "validator-4", &[]);
     cluster.devnet("start", "validator-4", &["--wipe"]);

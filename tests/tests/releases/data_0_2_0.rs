@@ -1,4 +1,5 @@
-//! Opens the kinds of data that release 0.2.0 added. `tests/releases/v0_2_0/record.sh` shows how they were written.
+//! Tests reading and extending the kinds of data that release 0.2.0 added.
+//! `tests/releases/v0_2_0/record.sh` shows how the data was written.
 
 use wmall_tests::s3::S3;
 
@@ -53,6 +54,7 @@ fn read_and_extend_private_data(cluster: &Cluster) {
         assert_eq!(fs::read(&out).unwrap(), numbers(300));
         fs::remove_file(out).unwrap();
     }
+
     assert_says(
         &cluster.run(&["hidden", "balance", "--key", &bank]),
         "12.50",
@@ -69,7 +71,8 @@ fn read_and_extend_private_data(cluster: &Cluster) {
     ]);
 }
 
-/// The wiped validator has to decrypt the archive that the release wrote.
+/// Wipes a channel's validator, which must then decrypt and replay the archive that the release
+/// wrote, and sends a new transfer.
 fn rebuild_and_extend_the_channel(cluster: &Cluster) {
     let config = cluster.path("net/channels/channel-1.toml");
     let channel = |command: &str| {
@@ -78,12 +81,14 @@ fn rebuild_and_extend_the_channel(cluster: &Cluster) {
         )));
         serde_json::from_slice(&output.stdout).unwrap_or(Value::Null)
     };
+
     cluster.devnet("kill", "channel-1-validator-1", &[]);
     cluster.devnet("start", "channel-1-validator-1", &["--wipe"]);
     wait_until("the archive is replayed", LONG, || {
         let log = fs::read_to_string(cluster.path("net/logs/channel-1-validator-1.log")).unwrap();
         log.contains("replayed blocks from the archive")
     });
+
     let bank = saved(cluster, "bank.key");
     channel(&format!(
         "chain transfer {} 1 --key {bank}",

@@ -1,5 +1,5 @@
-//! Opens the kinds of data that release 0.3.0 added. `tests/releases/v0_3_0/record.sh` shows how
-//! they were written.
+//! Tests reading and extending the kinds of data that release 0.3.0 added.
+//! `tests/releases/v0_3_0/record.sh` shows how the data was written.
 
 use std::process::Command;
 
@@ -12,9 +12,11 @@ use super::*;
 use crate::chain::assets::assert_says;
 use crate::chain::explorer::in_browser;
 
+/// The protocol version that the recorded chain runs.
 const PROTOCOL: u16 = 4;
-/// The ids of two assets.
+/// The asset id of POINT in the recorded chain.
 const POINT: u64 = 1;
+/// The asset id of the merchant's TEA points.
 const TEA: u64 = 2;
 
 fn saved_user(cluster: &Cluster, name: &str) -> User {
@@ -102,7 +104,7 @@ fn complete_the_stamp_card(cluster: &Cluster) {
     assert_eq!(buyer.balance(cluster, TEA), 20);
 }
 
-/// A migration never takes a right from a key.
+/// Checks that each staff key still has its right after the upgrade.
 fn use_each_staff_right(cluster: &Cluster) {
     let shop = User::of_devnet(cluster, "merchant-1");
     shop.sends(cluster, &words("settlement deposit --amount 100"));
@@ -120,7 +122,8 @@ fn use_each_staff_right(cluster: &Cluster) {
     }
 }
 
-/// The gateway credits the waiting deposit and makes the open payout, and repeats nothing.
+/// Checks that the stablecoin gateway credits the pending deposit and makes the pending payout,
+/// without repeating anything.
 fn drain_the_evm_queues(cluster: &Cluster) {
     let (_anvil, url) = anvil::start();
     let runtime = tokio::runtime::Runtime::new().unwrap();

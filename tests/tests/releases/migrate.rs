@@ -1,4 +1,5 @@
-//! Data of the first release (format 1): nodes leave it untouched, and `wmall migrate` copies all of it.
+//! Tests that nodes leave the first release's data (format 1) untouched, and that `wmall migrate`
+//! copies all of it.
 
 use std::fs;
 use std::path::Path;
@@ -33,6 +34,7 @@ fn assert_migrated(cluster: &Cluster) {
     ] {
         cluster.assert_content(name, &numbers(last));
     }
+
     let buckets = cluster.json(&["bucket", "ls"]);
     assert_eq!(
         names(&buckets),
@@ -41,6 +43,7 @@ fn assert_migrated(cluster: &Cluster) {
     );
     let rules = json!({"retention_ms": 50 * YEAR_MS, "undelete_ms": 86_400_000, "max_objects": 100, "max_bytes": 1 << 30});
     assert_eq!(buckets[1]["rules"], rules);
+
     let pools = cluster.json(&["pool", "ls"]);
     assert_eq!(names(&pools), ["3x", "coded"]);
     assert_eq!(buckets[2]["pool"], pools[1]["id"]);
@@ -71,6 +74,7 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
     let old = release_file("format_1/stand-in.sh").display().to_string();
     let saved = root.path().join("saved").display().to_string();
     let migrate = ["migrate", "--old-binary", &old, "--old-config", &saved];
+
     let planned = cluster.json(&[&migrate[..], &["--dry-run"]].concat());
     assert_eq!(
         [
@@ -96,9 +100,11 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
     };
     let large = holding(30_000);
     let pinned = holding(400);
+
     fs::write(large, numbers(29_999)).unwrap();
     cluster.fails(&migrate).expect(1, "migration_incomplete");
     assert!(!names(&cluster.json(&["ls", "plain"])).contains(&"chunks"));
+
     fs::remove_file(large).unwrap();
     assert!(
         cluster
@@ -128,6 +134,7 @@ fn a_migration_rejects_wrong_bytes_resumes_and_keeps_everything() {
             &fs::read(file).unwrap(),
         );
     }
+
     // The new cluster has diverged: the undeleted object is still removed in the old one.
     cluster.fails(&migrate).expect(1, "migration_incomplete");
 }
@@ -149,6 +156,7 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
         )
         .unwrap();
     }
+
     let content = || {
         let hash = |path| (blake3::hash(&fs::read(&path).unwrap()), path);
         files_below(root.path())
@@ -157,6 +165,7 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
             .collect::<Vec<_>>()
     };
     let before = content();
+
     let snapshot = path("saved/metadata.snap");
     let mut commands = vec![
         vec!["meta", "snapshot", "verify", &snapshot],
@@ -168,6 +177,7 @@ fn nodes_and_commands_leave_old_data_untouched_and_name_the_migration() {
             vec!["-c", &data, "data-node", verb],
         ]);
     }
+
     for args in commands {
         let stderr = wmall_fails(&args).stderr;
         assert!(
@@ -215,6 +225,7 @@ fn soak_cluster_of_format_1_is_migrated_despite_kills() {
     let Some(release) = built_release(FORMAT_1) else {
         return;
     };
+
     let cluster = new_cluster();
     let old = OldDevnet(
         release.join("wmall").display().to_string(),
@@ -233,6 +244,7 @@ fn soak_cluster_of_format_1_is_migrated_despite_kills() {
         "256M",
         "--detach",
     ]);
+
     let config = old.config();
     assert!(
         Command::new(release_file("format_1/fill.sh"))
@@ -251,6 +263,7 @@ fn soak_cluster_of_format_1_is_migrated_despite_kills() {
         run.kill().unwrap();
         run.wait().unwrap();
     }
+
     assert_eq!(cluster.json(&migrate)["complete"], true);
     for bucket in ["kept", "plain"] {
         let before: Value =

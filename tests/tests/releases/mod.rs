@@ -54,6 +54,7 @@ use crate::chain::points::words;
 
 const LONG: Duration = Duration::from_secs(120);
 
+/// Returns the path of a file in the release fixture's `saved` directory.
 fn saved(cluster: &Cluster, name: &str) -> String {
     cluster.path(&format!("saved/{name}"))
 }
@@ -82,6 +83,7 @@ fn read_and_extend_the_store(cluster: &Cluster) {
         &saved_text(cluster, "pinned.cid"),
         &saved(cluster, "proof.json"),
     ]);
+
     let as_alice = |name| {
         wmall(&[
             "--config",
@@ -98,6 +100,7 @@ fn read_and_extend_the_store(cluster: &Cluster) {
         Some(77),
         "her scope still limits her"
     );
+
     cluster.assert_deep(&cluster.put_files(0..2, 100_000, &["--pool", "rs-2-1"]));
 }
 
@@ -118,6 +121,7 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
         cluster.json(&["chain", "key", "show", &unsealed])["account"],
         payee
     );
+
     let export = saved(cluster, "export");
     let checkpoint = saved(cluster, "checkpoint");
     cluster.run(&[
@@ -149,6 +153,7 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
         LONG,
         is_archived,
     );
+
     assert_eq!(
         cluster.json(&["chain", "account", &payee])["holdings"][0]["balance"],
         5 * 2 - 3
@@ -207,6 +212,7 @@ fn assert_offers(offered: &BTreeSet<String>, list: &str) {
 fn restore_the_backup(cluster: &Cluster) {
     let backup = saved(cluster, "backup.snap");
     cluster.run(&["meta", "snapshot", "verify", &backup]);
+
     cluster.devnet("stop", "metadata-1", &[]);
     fs::remove_dir_all(cluster.folder().join("nodes/metadata-1/data")).unwrap();
     restore_member(
@@ -215,6 +221,7 @@ fn restore_the_backup(cluster: &Cluster) {
         None,
     );
     cluster.devnet("start", "metadata-1", &[]);
+
     cluster.wait_status("the data nodes are back", LONG, |status| {
         status["nodes"]
             .as_array()
@@ -231,6 +238,7 @@ fn a_cluster_of_format_2_is_read_extended_and_restored() {
     let Restored { cluster, .. } = &Restored::start("format_2");
     read_and_extend_the_store(cluster);
     read_and_extend_the_chain(cluster);
+
     upgrade_to(cluster, 2);
     cluster.run(&[
         "asset",
@@ -241,11 +249,13 @@ fn a_cluster_of_format_2_is_read_extended_and_restored() {
         "--key",
         &User::operator(cluster).key,
     ]);
+
     let config = cluster.config();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(format_2::program::run(Path::new(&config)));
     cluster.run(&["upgrade", "finalize"]);
     runtime.block_on(format_1::program::run(Path::new(&config)));
+
     restore_the_backup(cluster);
 }
 
@@ -259,6 +269,7 @@ fn nothing_that_a_release_offered_has_disappeared() {
     cluster.put_files(0..1, 1000, &[]);
     // Some metrics appear only after their first event.
     ChainUsers::of(&cluster).act();
+
     let offered = surface(&cluster);
     if let Ok(file) = std::env::var("WMALL_RECORD") {
         return fs::write(
@@ -270,6 +281,7 @@ fn nothing_that_a_release_offered_has_disappeared() {
         )
         .unwrap();
     }
+
     for release in ["format_1", "format_2", "v0_2_0", "v0_3_0"] {
         assert_offers(&offered, &format!("{release}/surface.txt"));
     }

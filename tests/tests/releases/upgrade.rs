@@ -1,8 +1,8 @@
 //! Tests upgrade and rollback under load, with two releases running side by side, and that an earlier release
 //! can no longer run once the feature level has been raised.
 //!
-//! One test uses the real binary of the last release, and `make soak` those of the older ones. In
-//! another, nodes pose as a release that knows only the first feature level.
+//! One test uses the real binary of the last release, and `make soak` uses the binaries of older
+//! releases. In another test, nodes pose as a release that knows only the first feature level.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -27,6 +27,7 @@ struct OlderNode {
 }
 
 impl OlderNode {
+    /// Starts a node that poses as a release that knows only the first feature level.
     fn spawn(cluster: &Cluster, node: &str) -> Self {
         Self::run(
             faulty_node::command(&cluster.node_config(node), &["older"]),
@@ -117,6 +118,7 @@ fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
             String::from_utf8_lossy(&output.stderr)
         );
     };
+
     let mut files = 0;
     let users = ChainUsers::of(cluster);
     while !stop.load(Ordering::Relaxed) {
@@ -127,6 +129,7 @@ fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
         run(&["get", &name, "-O", &out]);
         assert!(std::fs::read(&out).unwrap() == bytes(files, 300_000));
         std::fs::remove_file(out).unwrap();
+
         users.act();
         files += 1;
         rounds.store(files, Ordering::Relaxed);
@@ -140,6 +143,7 @@ fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cl
     let options = ["--metadata", "3", "--data", "4", "--validators", "4"];
     let cluster = Cluster::up_with(&[&options[..], &rules].concat());
     cluster.run(&["bucket", "create", "b"]);
+
     let stop = AtomicBool::new(false);
     let rounds = AtomicU64::new(0);
     std::thread::scope(|scope| {
@@ -151,12 +155,14 @@ fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cl
                 rounds.load(Ordering::Relaxed) > before + 2 || load.is_finished()
             });
         };
+
         cluster.run(&["node", "drain", "data-4", "--yes"]);
         replace(&cluster, &goes_on);
         goes_on();
         stop.store(true, Ordering::Relaxed);
         load.join().unwrap();
     });
+
     for file in 0..rounds.load(Ordering::Relaxed) {
         cluster.assert_content(&format!("b/{file}"), &bytes(file, 300_000));
     }
@@ -184,8 +190,8 @@ fn drop_units(path: &Path) {
     .unwrap();
 }
 
-/// The real binary of an earlier release takes over each node's data directory, until it runs all nodes. The
-/// cluster is then upgraded as an operator would. After `cycles` of that, the upgrade is finalized.
+/// Rolls every node back to the real binary of an earlier release, one at a time, and then upgrades
+/// them again as an operator would. Repeats this `cycles` times, and finalizes the upgrade.
 fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, goes_on: &dyn Fn()) {
     let program = release.join("wmall");
     let nodes = cluster.nodes();
@@ -197,6 +203,7 @@ fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, goes_on: 
             goes_on();
             cluster.wait_status("all pieces are back", LONG, is_at_rest);
         }
+
         for (node, older) in nodes.iter().zip(older) {
             older.stop();
             cluster.devnet("start", node, &[]);
@@ -241,7 +248,7 @@ fn soak_cluster_of_format_2_is_upgraded_under_load() {
     };
     under_load(FIRST_RULES, |cluster, goes_on| {
         drop_units(&cluster.folder().join("genesis/chain.toml"));
-        // That release does not know these settings of a devnet.
+        // Remove the devnet settings that the format 2 release does not know.
         for config in cluster.nodes().iter().map(|node| cluster.node_config(node)) {
             let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
             table.remove("followers");
@@ -250,6 +257,7 @@ fn soak_cluster_of_format_2_is_upgraded_under_load() {
                 .and_then(|section| section.as_table_mut()?.remove("store"));
             std::fs::write(config, table.to_string()).unwrap();
         }
+
         roll_back_and_forth(&release, 2, cluster, goes_on);
     });
 }
@@ -281,10 +289,12 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
                     "{refused:?}"
                 );
             }
+
             older.stop();
             cluster.devnet("start", node, &[]);
             wait_for_level(cluster, node, NEWEST);
         }
+
         let releases = || cluster.json(&["upgrade", "status"])["processes"].to_string();
         for validator in ["validator-1", "validator-2", "validator-3", "validator-4"] {
             cluster.devnet("stop", validator, &[]);
@@ -292,11 +302,13 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
             wait_until("the validators take it for one of theirs", LONG, || {
                 releases().contains("\"newest_level\":1,")
             });
+
             let refused = cluster.fails(&["upgrade", "finalize"]);
             assert!(
                 refused.expect(5, "unsafe").stderr.contains(validator),
                 "{refused:?}"
             );
+
             older.stop();
             cluster.devnet("start", validator, &[]);
             wait_until("its own release is back", LONG, || {
@@ -305,12 +317,14 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
             });
         }
     });
+
     let viewer = [
         "node", "token", "create", "--role", "viewer", "--name", "eve",
     ];
     cluster.fails(&viewer).expect(1, "unsupported");
     let skew = |findings: Value| findings.to_string().contains("VERSION_SKEW");
     assert!(skew(cluster.json_any(&["health"])));
+
     cluster.wait_status("all is well", LONG, |s| {
         is_at_rest(s) && status::slots(s, "data-4") == 0
     });
@@ -322,6 +336,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
         NEWEST
     );
     assert!(!skew(cluster.json_any(&["health"])));
+
     // The new feature level enables the read-only viewer role.
     let config = cluster.user("viewer", "eve", &[]);
     let dir = cluster.path("eve");
@@ -340,6 +355,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
             String::from_utf8_lossy(&output.stderr)
         );
     }
+
     for denied in [
         &["bucket", "create", "c"][..],
         &["get", "b/0", "-O", &dir],
@@ -347,6 +363,7 @@ fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
     ] {
         assert_eq!(as_viewer(denied).status.code(), Some(77), "{denied:?}");
     }
+
     // After finalizing, no role can be rolled back.
     for node in ["validator-1", "data-1", "metadata-1"] {
         cluster.devnet("stop", node, &[]);

@@ -28,7 +28,8 @@ fn two_damaged_pools_heal_each_other() {
     let [cid, _] =
         ["1x", "other"].map(|pool| cluster.put(&path, &["--pool", pool, "--chunk-size", "64K"]));
 
-    // Pieces sort by pool and chunk, so the first and the last differ in both.
+    // Pieces sort by pool and then by chunk, so the first and last pieces are different chunks in
+    // different pools.
     let pieces = || {
         let all = segments::pieces(&cluster.disk("data-1")).into_values();
         Vec::from_iter(all.filter(|piece| piece.length == CHUNK_BYTES))
@@ -61,6 +62,7 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
         "256",
     ]);
     let files = put_files(&cluster);
+
     for gone in ["data-2", "data-5"] {
         cluster.wait_status("everything is stable", LONG, all_stable);
         cluster.devnet("kill", gone, &[]);
@@ -70,6 +72,7 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
         });
         cluster.assert_deep(&files);
     }
+
     wait_until("the events tell of it", LONG, || {
         let events = cluster.run(&["events"]);
         [
@@ -81,10 +84,12 @@ fn a_node_that_is_gone_for_good_is_replaced_and_then_another_one() {
         .iter()
         .all(|e| events.contains(e))
     });
+
     // Four nodes now hold all the data, and puts still work.
     let late = bytes(77, 3 << 20);
     let cid = cluster.put(&cluster.write("late", &late), &["--ack", "all"]);
     cluster.assert_content(&cid, &late);
+
     // One dead node returns. It receives its share of the slots, and its old pieces no longer count.
     cluster.devnet("start", "data-2", &[]);
     // Its share among five nodes is 154 slots, and balancing stops within about 5% of that.
@@ -117,6 +122,7 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
             .as_array()
             .is_some_and(Vec::is_empty)
     });
+
     cluster.devnet("kill", "data-3", &[]);
     cluster.wait_status("it is missed", LONG, |s| {
         node(s, "data-3")["state"] == "suspect"
@@ -131,6 +137,7 @@ fn a_node_that_is_back_within_the_grace_moves_nothing() {
     let codes: Vec<&str> = codes.filter(|code| *code != "DISK_SLOW").collect();
     assert_eq!(codes, ["NODES_DOWN", "CHUNKS_DEGRADED"], "{findings}");
     cluster.fails(&["health"]).expect(3, "health_warning");
+
     cluster.devnet("start", "data-3", &[]);
     cluster.wait_status("everything is stable", LONG, all_stable);
     assert_eq!(shares(&cluster.json(&["status"])), shares(&before));
@@ -164,10 +171,12 @@ fn backfill_goes_on_after_every_crash() {
         &["--chunk-size", "256K", "--scheme", "rs:4+2"],
     ));
     cluster.wait_status("everything is stable", LONG, all_stable);
+
     cluster.devnet("kill", "data-1", &[]);
     let is_under_way =
         |s: &Value| s["repair"]["moving"].as_u64() > Some(0) && slots(s, "data-1") > 0;
     cluster.wait_status("slots move", LONG, is_under_way);
+
     let leader = cluster.leader();
     cluster.devnet("kill", &leader, &[]);
     for i in 2..=7 {
@@ -179,6 +188,7 @@ fn backfill_goes_on_after_every_crash() {
     cluster.wait_status("slots move on", LONG, |s| {
         is_under_way(s) || slots(s, "data-1") == 0
     });
+
     let others: Vec<String> = cluster
         .nodes()
         .into_iter()
@@ -190,6 +200,7 @@ fn backfill_goes_on_after_every_crash() {
     others
         .iter()
         .for_each(|node| cluster.devnet("start", node, &[]));
+
     cluster.wait_status("all of it is made anew", LONG, |s| {
         slots(s, "data-1") == 0 && all_stable(s)
     });
@@ -213,6 +224,7 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
     ]);
     let files = put_files(&cluster);
     cluster.wait_status("everything is stable", LONG, all_stable);
+
     let held = |s: &Value| ["data-2", "data-5"].map(|n| slots(s, n));
     let before = held(&cluster.json(&["status"]));
     let is_halted = |s: &Value| s["repair"]["halted"].is_string();
@@ -220,6 +232,7 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
         cluster.devnet("kill", node, &[]);
     }
     cluster.wait_status("repairs are halted", LONG, is_halted);
+
     let status = cluster.json(&["status"]);
     assert!(chunks(&status, &["danger"]) > 0, "{status}");
     let findings = cluster.json_any(&["health"]);
@@ -231,6 +244,7 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
             .any(|f| f["code"] == "REPAIR_HALTED"),
         "{findings}"
     );
+
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
@@ -239,11 +253,13 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
         before,
         "nothing was given to others"
     );
+
     // One node returns with all its data, and the other is then treated as an ordinary loss.
     cluster.devnet("start", "data-5", &[]);
     cluster.wait_status("the other one is replaced", LONG, |s| {
         slots(s, "data-2") == 0 && all_stable(s)
     });
+
     let events = cluster.run(&["events"]);
     let at = |event: &str| {
         events
@@ -254,11 +270,13 @@ fn what_vanishes_together_is_not_replaced_unless_an_operator_says_so() {
         at("repair_halted") < at("repair_resumed") && at("repair_resumed") < at("slots_move"),
         "{events}"
     );
+
     // Kill two of the remaining five. This time the operator confirms that they are gone.
     for node in ["data-1", "data-3"] {
         cluster.devnet("kill", node, &[]);
     }
     cluster.wait_status("repairs are halted again", LONG, is_halted);
+
     cluster.reconfigure("metadata-1", |config| {
         section(config, "repair").insert("override_halt".into(), true.into());
     });

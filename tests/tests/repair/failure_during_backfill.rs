@@ -27,6 +27,7 @@ fn a_second_dies(percent: u64) {
     };
     let files = [put(1..7, "3x"), put(7..13, "rs:4+2")].concat();
     cluster.wait_status("everything is stable", LONG, all_stable);
+
     let of_first = slots(&cluster.json(&["status"]), "data-1");
     cluster.devnet("kill", "data-1", &[]);
     let moving = |s: &Value| s["repair"]["moving"].as_u64().unwrap_or(0);
@@ -38,6 +39,7 @@ fn a_second_dies(percent: u64) {
         (moving(s) > 0 || left == 0)
             && arrived.saturating_sub(moving(s)) * 100 >= of_first * (percent - 10)
     });
+
     cluster.devnet("kill", "data-2", &[]);
     wait_until("all files are readable meanwhile", LONG * 2, || {
         files
@@ -84,6 +86,7 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
     cluster.run(&["pool", "create", "p", "--scheme", "3x", "--pgs", "256"]);
     let files = cluster.put_files(1..13, 2 << 20, &["--pool", "p", "--chunk-size", "64K"]);
     cluster.wait_status("everything is stable", LONG, all_stable);
+
     let status = cluster.json(&["status"]);
     let dead = ["data-1", "data-2"];
     let ids: Vec<Value> = dead
@@ -92,6 +95,7 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         .collect();
     dead.iter()
         .for_each(|node| cluster.devnet("kill", node, &[]));
+
     // Returns the placement groups in danger, and the other groups that still have a slot on a dead node.
     let look = || -> (BTreeSet<u64>, BTreeSet<u64>) {
         let groups = cluster.json(&["pg", "ls", "p"]);
@@ -108,11 +112,13 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         }
         (danger, warning)
     };
+
     let mut first = look();
     wait_until("they are missed", LONG, || {
         first = look();
         !first.0.is_empty()
     });
+
     // The last poll that shows any danger reveals how much other work was done before the danger ended. If no
     // poll caught the repair in progress, use the first one that shows no danger.
     let mut last = first.clone();
@@ -124,6 +130,7 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         }
         over.0.is_empty()
     });
+
     let then = if last.0.len() < first.0.len() {
         last
     } else {
@@ -136,6 +143,7 @@ fn what_is_in_danger_is_made_anew_before_what_is_not() {
         "only {waiting} of {} others still waited",
         first.1.len()
     );
+
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }

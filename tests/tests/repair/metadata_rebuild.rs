@@ -18,6 +18,7 @@ fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
         node: NodeName::new(node).unwrap(),
         address,
     };
+
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let endpoint = Endpoint::client(&identity).unwrap();
@@ -44,6 +45,7 @@ fn knows_of_all_commits(cluster: &Cluster, node: &str) -> bool {
 fn every_committed_file_comes_back_from_data_nodes_alone() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4", "--pgs", "64"]);
     cluster.run(&["bucket", "create", "b"]);
+
     const M: usize = 1 << 20;
     let log = bytes(5, 9 * M);
     let contents: Vec<(Vec<u8>, &[&str])> = vec![
@@ -58,14 +60,17 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         // More chunks than fit in one commit, so that its manifest has several blocks.
         (bytes(6, 4100 * (64 << 10) + 77), &["--chunk-size", "64K"]),
     ];
+
     let mut files = Vec::new();
     for (i, (content, options)) in contents.iter().enumerate() {
         let path = cluster.write(&format!("in-{i}"), content);
         files.push((cluster.put(&path, options), content));
     }
+
     // A purged file is no longer committed. Its chunks may still be on disk, which is harmless.
     cluster.run(&["put", &cluster.write("gone", &bytes(7, 50_000)), "b/gone"]);
     cluster.run(&["rm", "b/gone", "--purge"]);
+
     let kept = |node: &str| cluster.folder().join("nodes").join(node).join("disk-1/map");
     wait_until("data nodes keep the map", Duration::from_secs(20), || {
         (1..=4).all(|i| kept(&format!("data-{i}")).exists())
@@ -75,6 +80,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         Duration::from_secs(20),
         || (1..=4).all(|i| knows_of_all_commits(&cluster, &format!("data-{i}"))),
     );
+
     // Stop the data nodes cleanly. A kill would lose unflushed index changes, including the latest commit
     // flags.
     for node in cluster.nodes() {
@@ -85,15 +91,18 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         };
         cluster.devnet(verb, &node, &[]);
     }
+
     let metadata: Vec<String> = (1..=3).map(|i| format!("metadata-{i}")).collect();
     let folder = |node: &str| -> PathBuf { cluster.folder().join("nodes").join(node) };
     for node in &metadata {
         std::fs::remove_dir_all(folder(node).join("data")).unwrap();
     }
+
     // One data node stays down, which three replicas can tolerate.
     for i in 1..=3 {
         cluster.devnet("start", &format!("data-{i}"), &[]);
     }
+
     let file = cluster.path("rebuilt.snap");
     cluster
         .fails(&["meta", "rebuild", &file, "--data", "data-9=127.0.0.1:1"])
@@ -105,6 +114,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         "{}",
         refused.stderr
     );
+
     let rebuilt = cluster.json(&[
         "meta",
         "rebuild",
@@ -129,6 +139,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     assert_eq!(rebuilt["chunks_without_piece"], 0, "{rebuilt}");
     // Every piece was marked as committed, even on nodes that were stopped right afterwards.
     assert_eq!(rebuilt["uncertain"], 0, "{rebuilt}");
+
     let mut life = None;
     for node in &metadata {
         let config = folder(node)
@@ -140,9 +151,11 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     for node in &metadata {
         cluster.devnet("start", node, &[]);
     }
+
     for (cid, content) in &files {
         cluster.assert_content(cid, content);
     }
+
     cluster.devnet("start", "data-4", &[]);
     cluster.wait_status(
         "everything is stable again",
@@ -166,6 +179,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
             "{report}"
         );
     }
+
     // Purging a recovered file removes its chunks, and leaves the other files intact.
     assert!(
         listed.contains(&files[1].0) && listed.contains(&files[6].0),
@@ -174,6 +188,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
     cluster.run(&["rm", &files[7].0, "--purge"]);
     cluster.wait_gone(&files[7].0);
     cluster.assert_content(&files[1].0, files[1].1);
+
     // The recovered cluster works normally.
     cluster.run(&["meta", "allow-deletion"]);
     cluster.run(&["bucket", "create", "b"]);
@@ -182,6 +197,7 @@ fn every_committed_file_comes_back_from_data_nodes_alone() {
         &["b/new", "--ack", "all"],
     );
     cluster.assert_content("b/new", &bytes(8, 10 * M));
+
     let saved = cluster.path("after.snap");
     cluster.run(&["meta", "snapshot", "save", &saved]);
     let summary = cluster.json(&["meta", "snapshot", "verify", &saved]);

@@ -20,11 +20,12 @@ fn rotten_replicas_and_shards_are_all_found_and_healed() {
     let cluster = Cluster::up_with(&words(
         "--metadata 1 --data 7 --scrub-pass 6s --pgs 64 --scheme 3x --scheme rs:4+2",
     ));
-    // Each node gets over a hundred pieces of each pool, so both kinds rot.
+    // Each node gets over a hundred pieces of each pool, so both replicas and shards are corrupted.
     let put = |seeds, scheme| {
         cluster.put_files(seeds, 3 << 20, &["--chunk-size", "64K", "--scheme", scheme])
     };
     let files = [put(1..9, "3x"), put(9..17, "rs:4+2")].concat();
+
     let metric = |node: &str, name: &str| -> u64 { cluster.metric(node, name) };
     let nodes: Vec<String> = (1..=7).map(|i| format!("data-{i}")).collect();
     let passes = |least: u64| {
@@ -39,6 +40,7 @@ fn rotten_replicas_and_shards_are_all_found_and_healed() {
             .all(|n| metric(n, "wmall_scrub_bad_pieces_total") == 0),
         "nothing is wrong yet"
     );
+
     // Corrupt pieces while the node is stopped. At startup it trusts its index and reads only the end of its
     // journal.
     let mut rotten = 0;
@@ -48,6 +50,7 @@ fn rotten_replicas_and_shards_are_all_found_and_healed() {
         cluster.devnet("start", node, &[]);
     }
     assert!(rotten >= 4, "{rotten}");
+
     let log =
         |node| std::fs::read_to_string(cluster.folder().join(format!("logs/{node}.log"))).unwrap();
     let at_start: usize = nodes
@@ -62,6 +65,7 @@ fn rotten_replicas_and_shards_are_all_found_and_healed() {
         at_start < rotten,
         "the starts have left nothing to the scrub"
     );
+
     // A challenge may find a corrupt piece before the scrub does, which also gets it repaired.
     let found = || {
         let scrubbed = nodes
@@ -73,6 +77,7 @@ fn rotten_replicas_and_shards_are_all_found_and_healed() {
     wait_until("all of it is found", LONG, || {
         found() >= (rotten - at_start) as u64
     });
+
     wait_until("all of it is healed", LONG, || {
         files.iter().all(|(cid, _)| {
             let deep = cluster.json_any(&["verify", cid, "--deep"]);
@@ -99,6 +104,7 @@ fn a_scrub_goes_on_after_a_restart() {
     cluster.put_files(1..5, 4 << 20, &["--chunk-size", "64K"]);
     let all = segments::pieces(&cluster.disk("data-1")).len() as u64;
     assert!(all > 250, "{all}");
+
     // Fast enough to make progress, but slow enough to be observed halfway.
     cluster.reconfigure("data-1", |config| {
         config.insert("scrub_pass".into(), "20s".into());
@@ -110,6 +116,7 @@ fn a_scrub_goes_on_after_a_restart() {
         first < all * 3 / 4,
         "{first} of {all} were read before anybody looked"
     );
+
     cluster.devnet("stop", "data-1", &[]);
     cluster.devnet("start", "data-1", &[]);
     let passes = || cluster.metric("data-1", "wmall_scrub_passes_total");

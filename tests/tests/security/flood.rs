@@ -19,6 +19,7 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
     let file = cluster.write("file", &bytes(1, 500_000));
     cluster.put(&file, &["--ack", "all"]);
+
     let address = |node: &Value, what: &str| {
         node[what]
             .as_str()
@@ -32,11 +33,13 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
         .collect();
     let tcp = before.iter().filter_map(|n| address(n, "ops")).collect();
     let memory: Vec<u64> = before.iter().map(resident_kib).collect();
+
     let flood = Flood::start(udp, tcp);
     let begun = Instant::now();
     wait_until("the flood has begun", Duration::from_secs(10), || {
         flood.sent() > 1000
     });
+
     let mut rounds = 0;
     while begun.elapsed() < LENGTH {
         let content = bytes(100 + rounds, 300_000);
@@ -45,6 +48,7 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
         cluster.assert_content(&cid, &content);
         rounds += 1;
     }
+
     assert!(
         flood.sent() > 20_000,
         "{} datagrams are no flood",
@@ -60,6 +64,7 @@ fn a_flood_on_every_port_costs_no_honest_request_and_no_memory() {
             node["name"]
         );
     }
+
     drop(flood);
     // Joining still works afterwards.
     cluster.user("client", "late", &[]);

@@ -22,6 +22,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
     let manifest =
         wmall_manifest::Manifest::new(100_000, 65_536, vec![ChunkId([1; 32]), ChunkId([2; 32])])
             .unwrap();
+
     match target {
         "codec" => {
             let request = MetadataRequest::Read {
@@ -124,6 +125,7 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         reference: String::new(),
         proof: amount::prove(&[0; 32], &[opening], [0; 32]).unwrap(),
     };
+
     let issuer = credential::IssuerKey::of_seed(&[1; 32]).unwrap();
     let (secret, request) = credential::request().unwrap();
     let issuer_key = issuer.public();
@@ -137,6 +139,7 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         secret,
     };
     let (pseudonym, proof) = held.show(&[0; 32], &[], &[0]).unwrap();
+
     let purpose = credentials::PurposeId {
         owner,
         name: "poll".into(),
@@ -150,6 +153,7 @@ fn zero_knowledge() -> Vec<Vec<u8>> {
         pseudonym,
         proof,
     };
+
     vec![
         shielded::Act::Move(moved).body().payload,
         credentials::Act::Enrol(enrol).body().payload,
@@ -177,6 +181,7 @@ fn ledger() -> Vec<Vec<u8>> {
         keys: (1..5).map(|n| [n; 32]).collect(),
         joining: vec![],
     };
+
     let bodies = [
         (sender, transfer.body()),
         (sender, record.body()),
@@ -188,6 +193,7 @@ fn ledger() -> Vec<Vec<u8>> {
         ),
         (sender, duties::Act::Rejoin { nonce: Nonce(4) }.body()),
     ];
+
     let signatures = vec![Signed {
         key: [1; 32],
         signature: [0; 64],
@@ -230,6 +236,7 @@ fn calls() -> Vec<Vec<u8>> {
         }
         _ => serde_json::json!(1),
     };
+
     let call = |method: &serde_json::Value| {
         let params: Vec<_> = method["params"]
             .as_array()
@@ -242,6 +249,7 @@ fn calls() -> Vec<Vec<u8>> {
         });
         call.to_string().into_bytes()
     };
+
     document["methods"]
         .as_array()
         .unwrap()
@@ -290,6 +298,7 @@ fn no_target_finds_anything_in_what_once_did_or_in_mutations_of_real_messages() 
         let mut inputs = seeds(target);
         let kept = fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()));
         inputs.extend(kept.map(|entry| fs::read(entry.unwrap().path()).unwrap()));
+
         run(&[]);
         run(&[0, 0]);
         for input in &inputs {
@@ -297,6 +306,7 @@ fn no_target_finds_anything_in_what_once_did_or_in_mutations_of_real_messages() 
             for seed in 0..MUTATIONS {
                 let noise = bytes(seed, 16);
                 let mut mutated = input.clone();
+                // Four bytes describe one mutation: a two-byte offset, a value and an operation.
                 for pair in noise.chunks(4).take(1 + seed as usize % 4) {
                     let at =
                         usize::from(u16::from_le_bytes([pair[0], pair[1]])) % mutated.len().max(1);

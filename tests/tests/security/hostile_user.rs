@@ -44,10 +44,12 @@ impl Honest {
                 chunk_size: Some(1 << 20),
                 ..PutOptions::default()
             };
+
             let begun = Instant::now();
             let put = self.store.put(&mut content.as_slice(), &options).await;
             let put = put.unwrap_or_else(|e| panic!("a put beside {act}: {e}"));
             took.push(begun.elapsed());
+
             let begun = Instant::now();
             let got = self.store.get(&Source::File(put.id), None).await;
             let mut got = got.unwrap_or_else(|e| panic!("a get beside {act}: {e}"));
@@ -62,6 +64,7 @@ impl Honest {
             took.push(begun.elapsed());
             assert!(read == content, "beside {act} other bytes came back");
         }
+
         took.sort_unstable();
         println!(
             "beside {act}: {} calls, p99 {:?}",
@@ -79,6 +82,7 @@ fn nobody_pays_for_a_hostile_neighbour() {
     // Make the cluster map several MiB large, and add an erasure-coded pool.
     cluster.run(&["pool", "create", "wide", "--scheme", "3x", "--pgs", "16384"]);
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);
+
     let config = user(&cluster, "honest", &["*:write"]);
     let config_hostile = user(&cluster, "hostile", &[]);
     let member = &config.metadata[0];
@@ -149,6 +153,7 @@ fn nobody_pays_for_a_hostile_neighbour() {
         let (answered, busy) = held.answered();
         println!("the flood had {answered} answers, {busy} of them busy");
         assert!(answered > 0);
+
         // An operator revokes the hostile user while the attack continues.
         let (_connections, _) = hostile.connect(&leader, 300).await;
         cluster.run(&["node", "revoke", "hostile", "--role", "client"]);
@@ -164,10 +169,12 @@ fn nobody_pays_for_a_hostile_neighbour() {
                 ),
             }
         }
+
         drop(held);
         honest.work("one who was revoked", 1, 3 << 20).await;
         store.close().await;
     });
+
     lies_about_good_shards_change_nothing(&cluster, &runtime, &config);
 }
 
@@ -186,6 +193,7 @@ async fn batches_are_no_stronger(
         };
         join_all((0..16).map(async |n| honest(n).work(act, 2, 5000).await)).await;
     };
+
     let options = PutOptions {
         ack: Ack::All,
         ..PutOptions::default()
@@ -256,6 +264,7 @@ fn lies_about_good_shards_change_nothing(
         };
         let put = store.put(&mut content.as_slice(), &options).await.unwrap();
         let (manifest, pool) = store.manifest(&Source::File(put.id)).await.unwrap();
+
         let topology = store.topology();
         for chunk in manifest.chunks() {
             let (_, row) = topology.row_of(pool, chunk).unwrap();
@@ -265,9 +274,11 @@ fn lies_about_good_shards_change_nothing(
                 assert!(answered > 0, "{disk} answers nobody");
             }
         }
+
         honest.work("lies about shards", 1, 3 << 20).await;
         store.close().await;
     });
+
     assert!(!cluster.run(&["events"]).contains("pieces_bad"));
     // Slots that missed a write during the attacks are repaired soon afterwards.
     cluster.wait_status("nothing is missing", Duration::from_secs(60), |s| {

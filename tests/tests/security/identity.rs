@@ -44,6 +44,8 @@ fn refused(config: &str, args: &[&str]) {
         .expect(77, "denied");
 }
 
+/// Initialises a data node with a join token. Returns the path of its configuration, or the
+/// command's stderr on failure.
 fn join_data_node(cluster: &Cluster, token: &str, name: &str) -> Result<String, String> {
     let dir = cluster.path(name);
     let port = wmall_runtime::ports::free().unwrap().to_string();
@@ -70,6 +72,7 @@ fn join_data_node(cluster: &Cluster, token: &str, name: &str) -> Result<String, 
 #[ignore = "test-all"]
 fn a_token_lets_one_node_in_once() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3"]);
+
     let good = token(&cluster, &["--role", "data"]);
     let config = join_data_node(&cluster, &good, "data-4").unwrap();
     let node = Node::run(&config, "data-node");
@@ -86,6 +89,7 @@ fn a_token_lets_one_node_in_once() {
         Duration::from_secs(20),
         up("data-4"),
     );
+
     // Rejected: reuse by another node, a name that is taken, and a name that the token was not issued for.
     let again = join_data_node(&cluster, &good, "data-5").unwrap_err();
     assert!(
@@ -101,6 +105,7 @@ fn a_token_lets_one_node_in_once() {
         other.contains("error[usage]") && other.contains("data-7"),
         "{other}"
     );
+
     // Rejected: a deleted token and an expired one.
     let void = token(&cluster, &["--role", "data", "--name", "data-9"]);
     let listed = cluster.json(&["node", "token", "ls"]);
@@ -114,6 +119,7 @@ fn a_token_lets_one_node_in_once() {
     cluster.run(&["node", "token", "rm", id.as_str().unwrap()]);
     let gone = join_data_node(&cluster, &void, "data-9").unwrap_err();
     assert!(gone.contains("error[bad_token]"), "{gone}");
+
     let short = token(
         &cluster,
         &["--role", "data", "--name", "data-10", "--ttl", "1s"],
@@ -124,12 +130,14 @@ fn a_token_lets_one_node_in_once() {
     });
     let late = join_data_node(&cluster, &short, "data-10").unwrap_err();
     assert!(late.contains("error[bad_token]"), "{late}");
+
     // An interrupted join can be retried with the same key. Here it stopped before the certificate was
     // written.
     let half = token(&cluster, &["--role", "data", "--name", "data-11"]);
     join_data_node(&cluster, &half, "data-11").unwrap();
     std::fs::remove_file(cluster.path("data-11/identity/cert.pem")).unwrap();
     join_data_node(&cluster, &half, "data-11").unwrap();
+
     // A truncated token is a usage error.
     let damaged = wmall_fails(&[
         "user",
@@ -140,6 +148,7 @@ fn a_token_lets_one_node_in_once() {
         &cluster.path("x"),
     ]);
     assert_eq!(damaged.exit, 2, "{}", damaged.stderr);
+
     // A metadata node can join too, and receives the key for issuing certificates.
     let meta = token(&cluster, &["--role", "metadata"]);
     let dir = cluster.path("metadata-4");
@@ -160,6 +169,7 @@ fn a_token_lets_one_node_in_once() {
         "{}",
         String::from_utf8_lossy(&joined.stderr)
     );
+
     let member = Node::run(&format!("{dir}/metadata-node.toml"), "metadata-node");
     cluster.run(&[
         "meta",
@@ -171,6 +181,7 @@ fn a_token_lets_one_node_in_once() {
     ]);
     let members = cluster.json(&["meta", "member", "ls"]);
     assert_eq!(members.as_array().unwrap().len(), 4);
+
     cluster.run(&["meta", "member", "rm", "4"]);
     drop((node, member));
 }
@@ -184,6 +195,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     let file = cluster.write("file", &content);
     let alice = cluster.user("client", "alice", &["logs:write", "points:read"]);
     let bob = cluster.user("validator", "bob", &[]);
+
     assert!(as_user(&alice, &["put", &file, "logs/a"]).status.success());
     assert!(
         as_user(&alice, &["get", "logs/a", "-O", &cluster.path("out")])
@@ -191,6 +203,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
             .success()
     );
     assert!(std::fs::read(cluster.path("out")).unwrap() == content);
+
     refused(&alice, &["put", &file, "points/a"]);
     refused(&alice, &["put", &file]);
     refused(&alice, &["bucket", "set", "logs", "--max-objects", "1"]);
@@ -208,10 +221,12 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
         &alice,
         &["meta", "snapshot", "save", &cluster.path("stolen")],
     );
+
     cluster.run(&["put", &file, "points/a"]);
     assert!(as_user(&alice, &["ls", "points"]).status.success());
     refused(&alice, &["rm", "points/a"]);
     refused(&bob, &["ls", "logs"]);
+
     // Granting or removing a scope takes effect immediately.
     cluster.run(&["user", "set", "bob", "logs:read"]);
     assert!(as_user(&bob, &["ls", "logs"]).status.success());
@@ -224,6 +239,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
             .status
             .success()
     );
+
     // A revoked user is rejected by every member, and can be readmitted only with a new token.
     cluster.run(&["node", "revoke", "alice", "--role", "client"]);
     refused(&alice, &["ls", "logs"]);
@@ -231,6 +247,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     let alice = cluster.user("client", "alice", &["logs:read"]);
     assert!(as_user(&alice, &["ls", "logs"]).status.success());
     refused(&alice, &["bucket", "ls"]);
+
     // The audit log records all of this, including rejections, with consecutive line numbers.
     cluster
         .fails(&["bucket", "rm", "points"])
@@ -240,6 +257,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
     for (number, line) in log.iter().enumerate() {
         assert_eq!(line["number"], number as u64 + 1);
     }
+
     let find = |act: &str| {
         log.iter()
             .find(|l| l["act"].as_str().unwrap().starts_with(act))
@@ -253,6 +271,7 @@ fn users_do_what_their_scopes_say_until_they_are_revoked() {
         find("refused: commit, since this request requires the scope")["by"]["name"],
         "alice"
     );
+
     let tail = cluster.json(&["audit", "--first", "3", "--limit", "2"]);
     assert_eq!(tail.as_array().unwrap().len(), 2);
     assert_eq!(tail[0]["number"], 3);
@@ -264,6 +283,7 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "4"]);
     let file = cluster.write("file", &bytes(2, 9 << 20));
     let cid = cluster.put(&file, &["--ack", "all"]);
+
     cluster.run(&["node", "revoke", "data-2"]);
     cluster.wait_status("it is silent", Duration::from_secs(20), |status| {
         let nodes = status["nodes"].as_array().unwrap();
@@ -271,15 +291,19 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
             .iter()
             .any(|n| n["name"] == "data-2" && n["state"] != "up")
     });
-    // Its process is still running, but no peer accepts it. Reads and writes continue without it.
+
+    // The revoked node is still running, but no peer accepts it. Reads and writes continue on the
+    // other nodes.
     cluster.assert_content(&cid, &bytes(2, 9 << 20));
     let other = cluster.write("other", &bytes(3, 9 << 20));
     cluster.put(&other, &[]);
+
     let as_node = cluster.config_for("nodes/data-2/identity");
     let shut = wmall_fails(&["--config", &as_node, "-q", "--timeout", "10s", "status"]);
     shut.expect(77, "denied");
     assert!(shut.stderr.contains("was revoked"), "{}", shut.stderr);
-    // A new token for its name readmits it with its data.
+
+    // A new token for the same name readmits the node with its data.
     cluster.devnet("stop", "data-2", &[]);
     let back = token(&cluster, &["--role", "data", "--name", "data-2"]);
     let dir = cluster.path("fresh");
@@ -298,6 +322,7 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
         "z",
     ];
     assert!(wmall(&args).status.success());
+
     for file in ["ca.pem", "cert.pem", "key.pem"] {
         std::fs::copy(
             format!("{dir}/identity/{file}"),
@@ -305,6 +330,7 @@ fn a_revoked_data_node_is_shut_out_everywhere() {
         )
         .unwrap();
     }
+
     cluster.devnet("start", "data-2", &[]);
     cluster.wait_status(
         "it is back, and all is stable",
@@ -339,6 +365,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
                     .put(&mut content.as_slice(), &PutOptions::default())
                     .await;
                 let summary = put.unwrap_or_else(|e| panic!("call {calls}: {e}"));
+
                 let mut download = store.get(&Source::File(summary.id), None).await.unwrap();
                 let mut back = Vec::new();
                 while let Some(part) = download
@@ -351,6 +378,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
                 assert!(back == content);
                 calls += 1;
             }
+
             store.close().await;
             calls
         })
@@ -362,6 +390,7 @@ fn stay_connected(config: String, stop: Arc<AtomicBool>) -> std::thread::JoinHan
 fn certificates_renew_themselves_and_no_request_is_dropped() {
     let life = "12s";
     let cluster = Cluster::up_with(&["--metadata", "3", "--data", "3", "--certificate-life", life]);
+
     // The initial certificates are valid for weeks, so replace them with short-lived ones.
     let nodes = cluster.nodes();
     for node in &nodes {
@@ -392,6 +421,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
             .iter()
             .all(|n| n["state"] == "up" && !n["silent_ms"].is_null())
     });
+
     // Create the user after the restarts, which can outlast her first certificate.
     let carol = cluster.user("client", "carol", &["*:write"]);
     let certificate = |node: &str| {
@@ -407,10 +437,12 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     let first: Vec<Vec<u8>> = nodes.iter().map(|n| certificate(n)).collect();
     let mut seen: Vec<std::collections::BTreeSet<Vec<u8>>> = vec![Default::default(); nodes.len()];
     let file = cluster.write("file", &bytes(4, 200_000));
+
     // One client stays connected throughout, past the expiry of its initial certificate.
     let stop = Arc::new(AtomicBool::new(false));
     let connected = stay_connected(carol.clone(), stop.clone());
     let begun = Instant::now();
+
     // Keep up the load, with no failures allowed, until every node has renewed its certificate three times.
     let mut rounds = 0;
     while rounds <= 20 || seen.iter().any(|certificates| certificates.len() < 3) {
@@ -419,12 +451,14 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
             "{:?}",
             seen.iter().map(|s| s.len()).collect::<Vec<_>>()
         );
+
         let put = as_user(&carol, &["put", &file, "--ack", "all"]);
         assert!(
             put.status.success(),
             "round {rounds}: {}",
             String::from_utf8_lossy(&put.stderr)
         );
+
         let cid = String::from_utf8(put.stdout).unwrap();
         let got = as_user(&carol, &["get", cid.trim(), "-O", &cluster.path("out")]);
         assert!(
@@ -432,6 +466,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
             "round {rounds}: {}",
             String::from_utf8_lossy(&got.stderr)
         );
+
         for ((node, seen), first) in nodes.iter().zip(&mut seen).zip(&first) {
             let now = certificate(node);
             if now != *first {
@@ -440,6 +475,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
         }
         rounds += 1;
     }
+
     assert!(
         begun.elapsed() > Duration::from_secs(12),
         "no certificate has ended yet"
@@ -447,6 +483,7 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
     stop.store(true, Ordering::Relaxed);
     let calls = connected.join().unwrap();
     assert!(calls > 100, "{calls}");
+
     // Carol's 12-second certificate was renewed by her commands. An expired certificate is rejected and
     // cannot be renewed, but a new one can be issued from the directory that `cluster init` created.
     let net = cluster.folder().display().to_string();
@@ -461,12 +498,14 @@ fn certificates_renew_themselves_and_no_request_is_dropped() {
                 .success()
         );
     };
+
     issue("1s");
     let made = Instant::now();
     wait_until("the certificate ends", Duration::from_secs(5), || {
         made.elapsed() > Duration::from_secs(2)
     });
     refused(&carol, &["ls", "b"]);
+
     // Joining with a new token, in the same directory, also restores access.
     assert_eq!(cluster.user("client", "carol", &["*:write"]), carol);
     assert!(as_user(&carol, &["put", &file]).status.success());

@@ -54,6 +54,7 @@ impl Caller {
             .map_err(|error| error.code)
     }
 
+    /// Requests a read grant, and returns the pass for its first chunk.
     async fn pass(&self, query: Query) -> Result<Pass, ErrorCode> {
         let response = self
             .ask(MetadataRequest::Read {
@@ -96,6 +97,7 @@ impl Caller {
             offset: 0,
             length: 100,
         };
+
         for request in [
             DataRequest::ReadPiece(read.clone()),
             DataRequest::ReadLeaf(read.clone()),
@@ -151,6 +153,8 @@ impl Caller {
             .map_err(|error| error.code())
     }
 
+    /// Stores an object. Returns its manifest and the number of chunks that did not have to be
+    /// sent.
     async fn put(
         &self,
         (bucket, name): (&str, &str),
@@ -164,6 +168,7 @@ impl Caller {
             chunk_size: Some(chunk_size),
             ..PutOptions::default()
         };
+
         let stored = self
             .client
             .put_seekable(&mut std::io::Cursor::new(content), &options)
@@ -222,6 +227,7 @@ async fn knowing_chunk_ids_gives_no_access(
         }],
         ack: Ack::Quorum,
     };
+
     let committed = mallory
         .ask(MetadataRequest::Commit {
             request: RequestId::new(now_ms(), [1; 10]),
@@ -229,6 +235,7 @@ async fn knowing_chunk_ids_gives_no_access(
         })
         .await;
     assert_eq!(committed, Ok(Response::NeedChunks(vec![chunk])));
+
     let claim = PutRequest {
         upload,
         pool: POOL,
@@ -244,13 +251,15 @@ async fn knowing_chunk_ids_gives_no_access(
     for request in [DataRequest::ClaimPiece(claim).into(), stolen] {
         assert_eq!(mallory.send(chunk, request).await, Err(ErrorCode::Denied));
     }
+
     let salvage = Query::Salvage {
         file: FileId([0; 32]),
         chunks: vec![chunk],
     };
     assert_eq!(mallory.pass(salvage).await, Err(ErrorCode::Denied));
     assert_eq!(mallory.read(file.id()).await, Err(ErrorCode::Denied));
-    // A user who has the bytes still need not send them.
+
+    // Deduplication still works for a user who really has the bytes.
     assert_eq!(
         mallory
             .put(("theirs", "own copy"), content, file.chunk_size())
@@ -279,12 +288,14 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
                 .exists()
         })
     });
+
     let alice = Caller::user(&cluster, "alice", "ours:write").await;
     let mallory = Caller::user(&cluster, "mallory", "theirs:admin").await;
     let content = bytes(1, 300_000);
     let (file, _) = alice.put(("ours", "a"), &content, 1 << 20).await;
     let (other, _) = alice.put(("ours", "b"), b"other", 1 << 20).await;
     let chunk = file.chunks()[0];
+
     let grant = |file: &Manifest| Query::Grant {
         file: file.id(),
         first: 0,
@@ -308,6 +319,7 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
         )
         .pass(0);
     let of_other = alice.pass(grant(&other)).await.unwrap();
+
     for (what, caller, shown) in [
         ("missing", &alice, None),
         ("stolen", &mallory, Some(pass)),
@@ -344,10 +356,12 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
             "{what}"
         );
     }
+
     assert_eq!(mallory.pass(grant(&file)).await, Err(ErrorCode::Denied));
     knowing_chunk_ids_gives_no_access(&mallory, &alice, (&file, &content)).await;
 
-    // This file needs three grants. Another user's change of scopes voids them in the middle of a download.
+    // This file needs three grants. A change to another user's scopes invalidates the grants during
+    // a download, which must still complete.
     let long = bytes(2, 300 << 16);
     let source = Source::File(alice.put(("ours", "long"), &long, 1 << 16).await.0.id());
     assert!(
@@ -358,17 +372,20 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
             .unwrap()
             .is_complete()
     );
+
     let [mut survives, mut ends] = [
         alice.client.get(&source, None).await.unwrap(),
         alice.client.get(&source, None).await.unwrap(),
     ];
     let mut received = survives.next().await.unwrap().unwrap().to_vec();
+
     let voided = alice.pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "mallory"]);
     alice.wait_denied(chunk, Some(voided));
     survives.copy_to(&mut received, None).await.unwrap();
     assert!(received == long);
 
+    // Once Alice loses her own scope, her other download is denied.
     let pass = alice.pass(grant(&file)).await.unwrap();
     cluster.run(&["user", "set", "alice", "theirs:read"]);
     alice.wait_denied(chunk, Some(pass));
@@ -376,6 +393,7 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
         alice.try_every_call(chunk, Some(pass)).await,
         [Err(ErrorCode::Denied); 5]
     );
+
     let started = Instant::now();
     assert_eq!(ends.next().await.unwrap_err().code(), ErrorCode::Denied);
     assert!(started.elapsed() < TIMEOUT, "a denial is not retried");
@@ -388,14 +406,17 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
     let alice = Caller::user(&cluster, "alice", "ours:write").await;
     let mallory = Caller::user(&cluster, "mallory", "theirs:read").await;
     let (file, _) = alice.put(("ours", "a"), b"secret", 1 << 20).await;
+
     assert!(
         cluster
             .fails(&["user", "grants", "on"])
             .stderr
             .contains("wmall upgrade finalize")
     );
+
     cluster.run(&["upgrade", "finalize"]);
     assert_eq!(mallory.read(file.id()).await.unwrap(), b"secret");
+
     assert_eq!(cluster.json(&["user", "grants", "on"])["grants"], "on");
     mallory.wait_denied(file.chunks()[0], None);
     assert_eq!(mallory.read(file.id()).await, Err(ErrorCode::Denied));
@@ -409,6 +430,7 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
         cluster.devnet("kill", node, &[]);
         cluster.devnet("start", node, &[]);
     }
+
     let started = Instant::now();
     loop {
         let results = mallory.try_every_call(file.chunks()[0], None).await;
@@ -420,6 +442,7 @@ async fn an_upgraded_cluster_enforces_grants_once_told_and_also_without_a_quorum
             break;
         }
     }
+
     cluster.devnet("start", "metadata-2", &[]);
     let config = cluster.path("alice/client.toml");
     let out = cluster.path("out");
@@ -449,6 +472,7 @@ fn a_gateway_reads_by_id_only_what_the_key_may_read() {
     };
     let alice = key_of("alice", "ours:read");
     let mallory = key_of("mallory", "theirs:admin");
+
     assert_eq!(alice.call(&path).is(200).body.len(), 48 << 20);
     mallory.call(&path).fails(403, "AccessDenied");
 
@@ -463,8 +487,10 @@ fn a_gateway_reads_by_id_only_what_the_key_may_read() {
     let mut status = [0; 12];
     std::io::Read::read_exact(&mut stream, &mut status).unwrap();
     assert_eq!(&status, b"HTTP/1.1 200");
+
     cluster.run(&["bucket", "set", "ours", "--public=false"]);
-    // The gateway checks a running download again after a second, but only when it is read.
+    // The gateway authorises a running download again after a second, but only when the client
+    // reads more data.
     std::thread::sleep(Duration::from_secs(2));
     let mut rest = Vec::new();
     drop(std::io::Read::read_to_end(&mut stream, &mut rest));

@@ -10,14 +10,17 @@ fn delete_is_limited_and_can_be_undone() {
     let sync =
         |options: &[&'static str]| [&["sync", source.as_str(), "b/", "--delete"], options].concat();
     let stored = || names(&cluster.json(&["ls", "b/区块/"])).len();
+
     (0..21).for_each(|n| write(&source, &format!("区块/{n}"), b"block"));
     write(&source, "LOCK", b"");
     cluster.run(&sync(&[]));
     cluster.run(&["rm", "b/区块/20"]);
+
     fs::remove_dir_all(format!("{source}/区块")).unwrap();
     cluster
         .fails(&sync(&["--max-delete", "100%"]))
         .expect(5, "unsafe");
+
     write(&source, "LOG", b"started");
     cluster
         .fails(&sync(&["--max-delete", "20", "--min-age", "1h"]))
@@ -33,6 +36,7 @@ fn delete_is_limited_and_can_be_undone() {
 
     let summary = cluster.json(&sync(&["--max-delete", "20", "--require", "LOG"]));
     assert_eq!(stored(), 0);
+
     let undo = summary["undo"].as_str().unwrap().replace('\'', "");
     assert_eq!(
         cluster.json(&Vec::from_iter(undo.split(' ').skip(1)))["restored"],
@@ -49,6 +53,7 @@ fn retention_locks_no_half_written_file() {
     let source = cluster.path("source");
     cluster.run(&["bucket", "set", "b", "--retain", "3650d"]);
     write(&source, "1.era", b"first");
+
     let mut watch = cluster.spawn(&["-o", "json", "sync", &source, "b/", "--watch"]);
     let first = serde_json::Deserializer::from_reader(watch.stdout.take().unwrap())
         .into_iter::<Value>()
@@ -64,6 +69,7 @@ fn retention_locks_no_half_written_file() {
     cluster
         .fails(&["sync", &source, "b/"])
         .expect(1, "files_failed");
+
     writer.write_all_at(b" second", 5).unwrap();
     drop(writer);
     cluster.run(&["sync", &source, "b/"]);
@@ -81,6 +87,7 @@ fn a_growing_file_is_charged_once_and_its_versions_can_be_purged() {
         cluster.run(&[&["sync", &source, "b/", "--chunk-size", "256K"], options].concat());
         cluster.json(&["bucket", "show", "b"])[0]["trash_bytes"].clone()
     };
+
     let content = bytes(1, 2 * MIB + 4);
     assert_eq!(
         [1, 2, 3].map(|tail| charged_after(&content[..2 * MIB + tail], &[])),
@@ -94,6 +101,7 @@ fn a_growing_file_is_charged_once_and_its_versions_can_be_purged() {
         ),
         3 + 4
     );
+
     cluster.run(&["meta", "snapshot", "save", &cluster.path("snapshot")]);
     cluster.run(&["meta", "snapshot", "verify", &cluster.path("snapshot")]);
 
@@ -130,6 +138,7 @@ fn no_command_overwrites_or_removes_a_key() {
         &cluster.write("large", &vec![0; 16 * MIB]),
         &["b/other/large"],
     );
+
     let keys = || {
         Tree::from_iter(
             tree(&home)
@@ -138,6 +147,7 @@ fn no_command_overwrites_or_removes_a_key() {
         )
     };
     let before = keys();
+
     for command in [
         &init[..],
         &["get", "b/alice.key", "-O", &key],
