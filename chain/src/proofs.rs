@@ -6,11 +6,13 @@ use std::thread;
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{Runtime, Unsigned};
 
-/// Returns what [`Runtime::verify_proofs`] does. A result does not depend on its batch, so neither on the number of cores.
+/// Runs [`Runtime::verify_proofs`] on all cores. A proof's result does not depend on how the proofs
+/// are split, so it is the same for any number of cores.
 pub(crate) fn verify_in_parallel(all: &[&Unsigned]) -> Vec<bool> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let mut shares = all.chunks(all.len().div_ceil(cores).max(1));
     let own = shares.next().unwrap_or_default();
+
     thread::scope(|scope| {
         let spawn = |share| {
             (
@@ -19,6 +21,7 @@ pub(crate) fn verify_in_parallel(all: &[&Unsigned]) -> Vec<bool> {
             )
         };
         let others: Vec<_> = shares.map(spawn).collect();
+
         let mut results = Modules.verify_proofs(own);
         for (share, spawned) in others {
             results.extend(match spawned {

@@ -32,6 +32,7 @@ impl Checker for KnownSignatures {
         let mut hasher = blake3::Hasher::new();
         hasher.update(key).update(signature).update(bytes);
         let name = *hasher.finalize().as_bytes();
+
         let is_good = self.0.get(&name).is_some() || Zip215.check(key, bytes, signature);
         if is_good {
             self.0.insert(name, ());
@@ -86,6 +87,7 @@ pub(crate) fn check_each<B: AsRef<[u8]>>(
             .collect()
     };
     let checked = check(&together);
+
     // If batch verification fails, verify one by one to find the bad signatures.
     if together.verify_all() {
         checked
@@ -107,6 +109,7 @@ mod tests {
         let known = KnownSignatures::default();
         let key = KeyFile::generate().unwrap();
         let signature = wmall_rbft::Signer::sign(&key.signer(), b"vote");
+
         for _ in 0..2 {
             assert!(known.check(&key.public(), b"vote", &signature));
             assert!(!known.check(&key.public(), b"vota", &signature));
@@ -135,10 +138,12 @@ mod tests {
             ))
         };
         let mut all = [sign(0), sign(1), sign(2)];
+
         let identity = std::array::from_fn(|at| u8::from(at == 0));
         all[1].unsigned.sender = wmall_ledger::AccountId::of(&identity);
         all[1].signatures[0].key = identity;
         all[1].signatures[0].signature = std::array::from_fn(|at| u8::from(at == 0));
+
         let good = |all: &[Transaction]| -> Vec<bool> {
             let bytes: Vec<_> = all.iter().map(encode).collect();
             check_each(&chain, &bytes)
@@ -147,6 +152,7 @@ mod tests {
                 .collect()
         };
         assert_eq!(good(&all), [true, true, true], "together");
+
         all[2].signatures[0].signature[40] ^= 1;
         assert_eq!(good(&all), [true, true, false], "one by one");
     }
@@ -168,9 +174,11 @@ mod tests {
                 body.clone(),
             ))
         };
+
         let mut all: Vec<Transaction> = (0..5).map(sign).collect();
         let bytes = |all: &[Transaction]| all.iter().map(encode).collect::<Vec<_>>();
         assert!(check_each(&chain, &bytes(&all)).iter().all(Result::is_ok));
+
         all[3].signatures[0].signature[40] ^= 1;
         let checked = check_each(&chain, &bytes(&all));
         assert_eq!(checked.iter().filter(|found| found.is_ok()).count(), 4);

@@ -47,6 +47,7 @@ pub fn read_any_frame(bytes: &[u8]) {
             "a batch must have exactly one encoding"
         );
     }
+
     reads::<Hello>(bytes);
     reads::<Request>(bytes);
     reads::<Response>(bytes);
@@ -79,6 +80,7 @@ impl Interface {
         let Ok(text) = std::str::from_utf8(call) else {
             return;
         };
+
         let asked =
             async { tokio::time::timeout(PATIENCE, self.methods.raw_json_request(text, 1)).await };
         if let Ok(Ok((answer, _))) = self.runtime.block_on(asked) {

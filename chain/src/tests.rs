@@ -48,6 +48,7 @@ pub(crate) struct Running {
     inside: mpsc::Receiver<oneshot::Receiver<Weak<Parts>>>,
 }
 
+/// A test chain whose validators run in this process and are addressed by index.
 pub(crate) struct Chain {
     /// Each validator's simulated disk for its logs. `None` keeps the logs in the data directory.
     disks: Vec<Option<SimDisk>>,
@@ -88,6 +89,7 @@ fn configure(root: &Path, i: usize) -> Config {
         }),
         ..RawConfig::new(format!("validator-{i}").parse().unwrap(), addresses[0])
     };
+
     let config = raw.validate().unwrap();
     init(&config, InitOptions::default()).unwrap();
     config
@@ -132,12 +134,14 @@ impl Chain {
         change(&mut file);
         let archive = file.archive;
         files.create(&file).unwrap();
+
         let store = root.path().join("store.toml");
         let client = ClientConfig::new(
             "no-identity".into(),
             vec!["metadata-1=127.0.0.1:1".parse().unwrap()],
         );
         std::fs::write(&store, client.to_text().unwrap()).unwrap();
+
         let mut configs: Vec<Config> = (0..validators).map(|i| configure(root.path(), i)).collect();
         for config in &mut configs {
             config.raw.archive = (archive != ArchiveEntry::None).then(|| store.clone());
@@ -148,6 +152,7 @@ impl Chain {
                 )
                 .unwrap();
         }
+
         let genesis = files.load().unwrap();
         let running = configs.iter().map(|_| None).collect();
         let disks = vec![None; validators];
@@ -172,7 +177,7 @@ impl Chain {
         added
     }
 
-    /// Lists a node as a follower at all validators, from their next start on.
+    /// Makes every node allow only this follower, from its next start.
     fn allow(&mut self, follower: usize) {
         let allow = vec![Hex(KeyFile::load(&self.configs[follower].raw.key)
             .unwrap()
@@ -199,6 +204,7 @@ impl Chain {
         let stop = shutdown.clone();
         let disk = self.disks[i].clone();
         let (tries, inside) = mpsc::channel();
+
         let task = tokio::spawn(async move {
             loop {
                 let disks = disk
@@ -217,6 +223,7 @@ impl Chain {
                 }
             }
         });
+
         self.running[i] = Some(Running {
             shutdown,
             task,
@@ -258,6 +265,7 @@ impl Chain {
         }
     }
 
+    /// Polls the status of validator `i` until `holds` accepts it, and returns that status.
     pub(crate) async fn wait(
         &self,
         i: usize,
@@ -286,6 +294,7 @@ impl Chain {
             until,
             act.body(),
         );
+
         let client = self.client(0).await;
         let answers = client
             .submit(vec![Bytes(encode(&self.user.sign(unsigned)))])
@@ -298,6 +307,7 @@ impl Chain {
         assert_eq!(view.code, Some(0), "{view:?}");
     }
 
+    /// Returns a signed transaction of the user that adds a record to the topic `t`.
     pub(crate) fn record(&self, nonce: u64) -> Bytes {
         self.act(
             nonce,
@@ -324,12 +334,14 @@ impl Chain {
             assert_eq!(answers[0].refused, None, "{answers:?}");
             ids.push(answers[0].id.unwrap());
         }
+
         let mut light = LightClient::new(&self.genesis).unwrap();
         let mut known = 0;
         for id in ids {
             let view = client.wait(id, Stage::Final, 60_000).await.unwrap();
             assert_eq!((view.stage, view.code), (Stage::Final, Some(0)));
             let proof: FinalReceipt = decode(&view.proof.unwrap().0).unwrap();
+
             while known < proof.checkpoint.checkpoint.epoch.0 {
                 let end = client.checkpoint(Some(known)).await.unwrap();
                 light.follow(&decode(&end.0).unwrap(), &Zip215).unwrap();
@@ -376,12 +388,14 @@ async fn four_validators_agree_and_come_back() {
             })
             .await;
     }
+
     // A restart before the first vote must not be mistaken for a lost vote log.
     for i in 0..4 {
         chain.stop(i).await;
     }
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..20).await;
+
     // One validator stops, then restarts and catches up with the others.
     chain.stop(3).await;
     chain.put(1, 20..40).await;
@@ -395,6 +409,7 @@ async fn four_validators_agree_and_come_back() {
             s.final_height >= height && s.state == "active"
         })
         .await;
+
     let client = chain.client(0).await;
     let mut history = client
         .follow_history(Subject::Topic("t".into()), PlaceView::default())
@@ -406,18 +421,21 @@ async fn four_validators_agree_and_come_back() {
         .id
         .unwrap();
     client.wait(id, Stage::Final, 60_000).await.unwrap();
+
     // A subscriber to a topic receives all earlier and all new entries, each exactly once.
     let mut read = BTreeSet::new();
     for _ in 0..46 {
         assert!(read.insert(history.next().await.unwrap().unwrap().id));
     }
     assert!(read.contains(&id));
+
     // All validators restart, and continue where they stopped.
     for i in 0..4 {
         chain.stop(i).await;
         chain.configs[i].raw.rpc.as_mut().unwrap().index_blocks = 0;
     }
     (0..4).for_each(|i| chain.start(i));
+
     // A client that lost the response submits again and gets the result, although no validator keeps an
     // index.
     for i in 0..4 {
@@ -436,6 +454,7 @@ async fn four_validators_agree_and_come_back() {
         );
     }
     chain.put(2, 46..50).await;
+
     // All validators have the same blocks.
     let height = chain
         .wait(2, "final", |s| s.final_height >= height)
@@ -454,12 +473,14 @@ async fn four_validators_agree_and_come_back() {
         hashes.push(own);
     }
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]));
+
     // A subscriber receives every block from its starting height, each exactly once.
     let reader = chain.client(1).await;
     let mut following = reader.follow(3).await.unwrap();
     for at in 3..=height {
         assert_eq!(following.next().await.unwrap().unwrap().height, at);
     }
+
     // One validator moves to an IPv6 address, and announces it to the others.
     chain.stop(3).await;
     let moved = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, free(1)[0].port()));
@@ -473,6 +494,7 @@ async fn four_validators_agree_and_come_back() {
     for i in 0..4 {
         chain.stop(i).await;
     }
+
     // All validators move at the same time. Until there is a quorum, they use the host names in their
     // configurations.
     let addresses = free(4);
@@ -488,8 +510,10 @@ async fn four_validators_agree_and_come_back() {
         config.raw.advertise = Some((*address).into());
         config.raw.moved = all.clone();
     }
+
     (0..4).for_each(|i| chain.start(i));
     chain.put(1, 53..56).await;
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -512,6 +536,7 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
     let added = chain.add();
     chain.allow(added);
     (0..4).for_each(|i| chain.start(i));
+
     let mut keys: Vec<_> = chain
         .genesis
         .validators
@@ -533,6 +558,7 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
             .wait(0, "the next epoch", |s| s.epoch == epoch + 1)
             .await;
     }
+
     chain.start(added);
     let height = chain
         .wait(0, "some blocks", |s| s.final_height > 0)
@@ -550,6 +576,7 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
         snapshots > 0,
         "it begins with the state of others, whose epoch consensus knows no more"
     );
+
     let key = KeyFile::load(&chain.configs[added].raw.key).unwrap();
     let address = chain.configs[added].raw.listen.to_string();
     let ready = council::Ready::sign(
@@ -574,6 +601,7 @@ async fn a_new_validator_comes_to_a_chain_of_many_epochs() {
         })
         .await;
     chain.put(added, 0..3).await;
+
     for i in 0..=added {
         chain.stop(i).await;
     }

@@ -85,6 +85,7 @@ impl WorkerPool {
             Err(_) => None,
         };
         let turn = place(&self.turns).await;
+
         let work = move || {
             // The job keeps running if its caller is cancelled, so it holds the permits itself.
             let _places = (own, turn);
@@ -162,6 +163,7 @@ mod tests {
             let pool = pool.clone();
             all.spawn(async move { pool.run(|| std::thread::current().id()).await.unwrap() });
         }
+
         assert!(
             all.join_all()
                 .await
@@ -177,6 +179,7 @@ mod tests {
         let pool = WorkerPool::new("test", 2);
         let greedy = Share::new_for_peer();
         let mut ends = Vec::new();
+
         for _ in 0..5 {
             let (end, ended) = channel::<()>();
             ends.push(end);
@@ -186,6 +189,7 @@ mod tests {
                 () = std::future::ready(()) => {}
             }
         }
+
         assert_eq!(pool.turns.available_permits(), 1);
         let other = pool.run(|| 7);
         assert_eq!(

@@ -26,10 +26,12 @@ pub(crate) const MAX_NONCES_AHEAD: u64 = 64;
 /// Maximum total size of the waiting transactions, in bytes.
 const MAX_POOL_BYTES: usize = 64 << 20;
 
-/// Weight of proofs after which the pool waits for the next block. Blocks would only skip the excess, again and again.
+/// Proof weight that the pool releases between two blocks. Without this limit, every block would
+/// skip the same excess transactions.
 const PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 
-/// Returns the weight of a body's proof. Declared work weighs as much as a proof that takes the same share of a block.
+/// Returns a body's proof weight plus its declared work. The work is converted to the proof weight
+/// that takes the same share of a block.
 fn weight_of(body: &wmall_ledger::Body) -> u32 {
     let work =
         Modules.declared_work(body) * u64::from(BLOCK_PROOF_WEIGHT) / wmall_ledger::BLOCK_WORK;
@@ -107,7 +109,8 @@ pub(crate) struct Pool {
     over: Vec<TransactionId>,
     /// Weight of the proofs that were taken since the last block.
     proof_weight: u32,
-    /// Lanes whose next transaction has a proof, and waits for the next block. They count as `queued`.
+    /// Lanes whose next transaction has proof weight and must wait for the next block. They count
+    /// as `queued`.
     deferred: Vec<Lane>,
 }
 
@@ -143,12 +146,15 @@ impl Pool {
         self.count
     }
 
+    /// Inserts an entry into its lane and updates the totals. Replaces any entry with the same
+    /// nonce.
     fn enter(&mut self, lane: Lane, entry: Entry) {
         self.count = self.count + 1;
         self.bytes = self.bytes + entry.bytes;
         let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
         *count = *count + 1;
         *bytes = *bytes + entry.bytes;
+
         let nonce = entry.transaction.unsigned.nonce;
         let waiting = self.lanes.entry(lane).or_default();
         waiting.under_way.remove(&nonce);
@@ -181,6 +187,7 @@ impl Pool {
         let lane = (unsigned.sender, unsigned.lane);
         let nonce = unsigned.nonce;
         let bytes = encode(&transaction).len();
+
         let (count, held) = self.sources.get(source).copied().unwrap_or_default();
         if source.0.is_some()
             && (count >= self.max.div_ceil(2) || held + bytes > MAX_POOL_BYTES / 2)
@@ -190,12 +197,14 @@ impl Pool {
         if nonce >= next.saturating_add(MAX_NONCES_AHEAD) {
             return Err(Refused::TooFarAhead { nonce, next });
         }
+
         let known = self.lanes.get(&lane);
         let first = known.map_or(next, |l| l.next.max(next));
         let is_taken = known.is_some_and(|l| nonce < l.next || l.transactions.contains_key(&nonce));
         if nonce < next || is_taken {
             return Err(Refused::Used { nonce, next: first });
         }
+
         let can_go = (first..nonce).all(|n| known.is_some_and(|l| l.transactions.contains_key(&n)));
         let mut dropped = Vec::new();
         while self.count >= self.max || self.bytes + bytes > MAX_POOL_BYTES {
@@ -205,12 +214,15 @@ impl Pool {
                 dropped.push(gone);
                 continue;
             }
+
+            // There is still no space, so undo the evictions.
             for (lane, entry) in dropped {
                 self.enter(lane, entry);
                 self.enqueue(lane);
             }
             return Err(Refused::Full);
         }
+
         let waiting = self.lanes.entry(lane).or_default();
         waiting.next = waiting.next.max(next);
         waiting.executed = waiting.executed.max(next);
@@ -223,6 +235,7 @@ impl Pool {
             },
         );
         self.enqueue(lane);
+
         Ok(dropped
             .iter()
             .map(|(_, entry)| entry.transaction.unsigned.id())
@@ -273,6 +286,7 @@ impl Pool {
         let Some(waiting) = self.lanes.get_mut(&lane) else {
             return;
         };
+
         let is_ready = waiting.transactions.contains_key(&waiting.next);
         if is_ready && !waiting.queued {
             waiting.queued = true;
@@ -295,6 +309,7 @@ impl Pool {
             // The sender has already submitted a replacement.
             return;
         }
+
         // If the lane was removed in the meantime, it restarts at this nonce.
         let new = || Waiting {
             next: nonce,
@@ -304,6 +319,7 @@ impl Pool {
         let waiting = self.lanes.entry(lane).or_insert_with(new);
         waiting.next = waiting.next.min(nonce);
         waiting.executed = waiting.executed.min(nonce);
+
         let bytes = encode(&transaction).len();
         self.enter(
             lane,
@@ -350,11 +366,13 @@ impl Pool {
         let Some(waiting) = self.lanes.get_mut(lane) else {
             return;
         };
+
         let later = waiting.transactions.split_off(&next);
         let void = std::mem::replace(&mut waiting.transactions, later);
         waiting.next = waiting.next.max(next);
         waiting.executed = waiting.executed.max(next);
         waiting.under_way.retain(|nonce| *nonce >= next);
+
         if waiting.transactions.is_empty() && !waiting.queued {
             // Let the sender replace transactions that are in flight: another validator may have lost them.
             waiting.next = waiting.executed;
@@ -362,6 +380,7 @@ impl Pool {
                 self.lanes.remove(lane);
             }
         }
+
         self.enqueue(*lane);
         void.values().for_each(|entry| self.left(entry));
         self.over
@@ -379,13 +398,16 @@ impl Pool {
         let mut taken = Vec::new();
         let mut bytes = 8;
         let mut is_full = false;
-        // Deferred lanes that have had their turn go last.
+        // Lanes that are deferred after contributing to this batch go behind the other deferred
+        // lanes.
         let mut served = Vec::new();
+
         while !is_full && let Some(lane) = self.queue.pop_front() {
             let Some(waiting) = self.lanes.get_mut(&lane) else {
                 continue;
             };
             waiting.queued = false;
+
             let mut gone = Vec::new();
             while let Some(entry) = waiting.transactions.remove(&waiting.next) {
                 // Always take the first transaction, even if it exceeds the limit by itself.
@@ -396,6 +418,7 @@ impl Pool {
                     is_full = true;
                     break;
                 }
+
                 let weight = weight_of(&entry.transaction.unsigned.body);
                 if weight > 0 && self.proof_weight >= PROOF_WEIGHT_PER_BLOCK {
                     waiting.transactions.insert(waiting.next, entry);
@@ -408,6 +431,7 @@ impl Pool {
                     .push(lane);
                     break;
                 }
+
                 let end = entry.transaction.unsigned.valid_until_ms;
                 let is_over = end < now.0;
                 if !is_over {
@@ -423,6 +447,7 @@ impl Pool {
                     break;
                 }
             }
+
             for (entry, is_over) in gone {
                 self.left(&entry);
                 match is_over {
@@ -434,21 +459,24 @@ impl Pool {
                 self.enqueue(lane);
             }
         }
+
         self.deferred.append(&mut served);
         taken
     }
 
-    /// Lets further proofs be taken.
+    /// Resets the proof weight and requeues the deferred lanes.
     pub(crate) fn resume_proofs(&mut self) {
         self.proof_weight = 0;
         self.queue.extend(self.deferred.drain(..));
     }
 
-    /// Removes expired transactions, and rewinds a lane to the state's nonce if all it has in flight has
-    /// expired. Returns every transaction that expired or lost its nonce since the last call.
+    /// Removes expired transactions, and rewinds a lane to the state's nonce if all its in-flight
+    /// transactions have expired. Returns every transaction that expired or lost its nonce since
+    /// the last call.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<TransactionId> {
-        // No block may follow, if the last batch was lost.
+        // If the last batch was lost, there may be no next block to resume the deferred lanes.
         self.resume_proofs();
+
         let mut over = Vec::new();
         self.lanes.retain(|_, waiting| {
             let is_over =
@@ -466,9 +494,11 @@ impl Pool {
             waiting.queued || !waiting.transactions.is_empty() || waiting.left_until >= now.0
         });
         over.iter().for_each(|entry| self.left(entry));
+
         self.gapped.retain(|lane| self.lanes.contains_key(lane));
         let lanes: Vec<Lane> = self.lanes.keys().copied().collect();
         lanes.into_iter().for_each(|lane| self.enqueue(lane));
+
         let mut gone = std::mem::take(&mut self.over);
         gone.extend(over.iter().map(|entry| entry.transaction.unsigned.id()));
         gone

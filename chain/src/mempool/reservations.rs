@@ -30,7 +30,8 @@ pub(crate) struct Overdrawn {
     reserved: u64,
 }
 
-/// Returns the claims of a transaction that would not be skipped on its own.
+/// Returns the amounts to reserve for a transaction. Assumes that a block would not skip the
+/// transaction if nothing else were pending.
 pub(crate) fn claims(
     state: &dyn State,
     rule: &FeeRule,
@@ -40,6 +41,7 @@ pub(crate) fn claims(
     if (rule.base, rule.per_byte, rule.per_leaf) == (0, 0, 0) {
         return Ok(Vec::new());
     }
+
     let claim = |account: AccountId, units: u64| {
         let balance = Reader(state)
             .holding(&account, rule.asset)?
@@ -50,6 +52,7 @@ pub(crate) fn claims(
             balance,
         })
     };
+
     let rule = rule.with_proof(wmall_chain_runtime::surcharge(&unsigned.body));
     let bytes = encode(transaction).len();
     // A transaction adds at most one state trie leaf per account that it names, plus six for a hold.
@@ -62,6 +65,7 @@ pub(crate) fn claims(
         // Only a free system transaction is admitted without funds.
         return Ok(Vec::new());
     }
+
     let outgoing = wmall_chain_runtime::outgoing(&unsigned.body, rule.asset);
     Ok(match outgoing {
         0 => vec![fee],
@@ -100,6 +104,7 @@ impl Reservations {
                 });
             }
         }
+
         for claim in claims {
             *self.0.entry(claim.account).or_default() += u128::from(claim.units);
         }
@@ -142,8 +147,10 @@ mod tests {
             reservations.reserve(&[claim(2, u64::MAX)]).is_ok(),
             "the failed call reserved nothing"
         );
+
         assert!(reservations.reserve(&[claim(2, 1)]).is_err());
         assert!(reservations.reserve(&[claim(1, 40)]).is_ok());
+
         reservations.release(&[claim(1, 60), claim(1, 40), claim(2, u64::MAX)]);
         assert!(reservations.0.is_empty());
     }

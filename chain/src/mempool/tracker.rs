@@ -52,7 +52,8 @@ struct Waiting {
     claims: Vec<Claim>,
     /// Whether a snapshot has skipped blocks since admission. The transaction may be in one of them.
     has_missed_blocks: bool,
-    /// Set while another validator is trusted to propose the transaction.
+    /// The relay time and a copy of the transaction, kept while another validator is expected to
+    /// propose it.
     relayed: Option<Box<(Instant, Transaction)>>,
 }
 
@@ -97,6 +98,7 @@ impl Tracker {
         } = transaction;
         let stage = Stage::Pending;
         let lane = (sender, lane);
+
         if !claims.is_empty() {
             self.claimants.insert((lane, nonce, id));
         }
@@ -125,6 +127,7 @@ impl Tracker {
         if self.own.contains_key(id) {
             return Ok(false);
         }
+
         self.reservations.reserve(&claims)?;
         self.dropped.remove(id);
         self.enter(*id, transaction, claims);
@@ -205,6 +208,7 @@ impl Tracker {
         if self.dropped.insert(id, (why, valid_until_ms)).is_none() {
             self.drop_order.push_back(id);
         }
+
         if self.drop_order.len() > MAX_DROPPED
             && let Some(oldest) = self.drop_order.pop_front()
         {
@@ -249,10 +253,12 @@ impl Tracker {
             .pop_front_if(|(writing, _)| *writing <= height)
             .is_some()
         {}
+
         let valid = self.ends.split_off(&(time.0, TransactionId([0; 32])));
         for (_, id) in std::mem::replace(&mut self.ends, valid) {
             self.drop_pending(&id, Dropped::Expired);
         }
+
         for (index, receipt) in (0..).zip(receipts) {
             self.forget(&receipt.id);
             self.dropped.remove(&receipt.id);
@@ -266,6 +272,7 @@ impl Tracker {
                 self.order.push_back(receipt.id);
             }
         }
+
         while self.order.len() > MAX_EXECUTED {
             if let Some(oldest) = self.order.pop_front() {
                 self.placed.remove(&oldest);

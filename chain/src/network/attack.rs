@@ -29,6 +29,7 @@ pub async fn attack(
     let seat = set
         .seat_of(&key.public())
         .ok_or("the key is not in the genesis validator set")?;
+
     let vote = |sequence: u64, digest: u8| {
         let kind = VoteKind::Commit;
         let digest = Digest([digest; 32]);
@@ -47,6 +48,7 @@ pub async fn attack(
         .flat_map(|at| [vote(at, 1), vote(at, 2)])
         .collect();
     let view = longest_view(seat);
+
     let socket = Socket::bind(([127, 0, 0, 1], 0).into())?;
     let mut attacks = JoinSet::new();
     for victim in victims {
@@ -63,6 +65,7 @@ pub async fn attack(
             view.clone(),
         ));
     }
+
     while attacks.join_next().await.is_some() {}
     Ok(())
 }
@@ -135,6 +138,8 @@ async fn stay_connected(socket: Socket, own: Introduction, victim: SocketAddr) {
     }
 }
 
+/// Reconnects to one victim in a loop. Each connection sends the conflicting votes, then one of
+/// five attacks.
 async fn attack_one(
     socket: Socket,
     own: Introduction,
@@ -152,6 +157,7 @@ async fn attack_one(
         if own.dial(&connection).await.is_err() {
             continue;
         }
+
         let open = async |class: Class| {
             let mut stream = connection.open_uni().await.ok()?;
             stream.write_all(&[class as u8]).await.ok()?;
@@ -163,6 +169,7 @@ async fn attack_one(
         for vote in &votes {
             let _ = write_frame(&mut stream, vote.clone()).await;
         }
+
         match round % 5 {
             // Send garbage until the victim disconnects.
             0 => while write_frame(&mut stream, vec![7; 1000]).await.is_ok() {},
@@ -198,6 +205,7 @@ async fn attack_one(
                 }
             }
         }
+
         connection.close(0u32.into(), b"");
     }
 }

@@ -41,6 +41,7 @@ impl BatchQueue {
             None if self.waiting.len() >= MAX_TRACKED_BATCHES => return false,
             None => FIRST_HOLD,
         };
+
         if self.known.len() >= MAX_TRACKED_BATCHES {
             self.forget_sent();
         }
@@ -103,6 +104,7 @@ mod tests {
             (0..50).filter(is_sent).collect::<Vec<_>>(),
             [0, 1, 3, 7, 15, 31, 47]
         );
+
         queue.forget_sent();
         assert!(
             queue.push(digest(0), start),
@@ -116,6 +118,7 @@ mod tests {
         let now = Instant::now();
         assert!((0..4).all(|n| queue.push(digest(n), now)));
         assert_eq!(queue.pop(now), Some(digest(0)));
+
         queue.withdraw(&[0, 2, 9].map(digest));
         assert!(
             queue.push(digest(0), now),
@@ -134,6 +137,7 @@ mod tests {
                 .count(),
             MAX_TRACKED_BATCHES
         );
+
         for n in 2 * MAX_TRACKED_BATCHES..4 * MAX_TRACKED_BATCHES {
             assert!(queue.pop(now).is_some() && queue.push(digest(n), now));
             assert!(queue.known.len() <= MAX_TRACKED_BATCHES);

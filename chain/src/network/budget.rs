@@ -10,8 +10,8 @@ const TOTAL: usize = 12 << 20;
 pub(super) const MAX_WINDOW: u32 = 4 << 20;
 const MIN_WINDOW: u32 = 256 << 10;
 
-/// Returns how many bytes of one stream may be in transit. As many again may wait for the engine after being
-/// read.
+/// Returns how many bytes of one stream may be in transit. The same limit applies to messages that
+/// have been read and wait for the engine.
 pub(super) fn window(peers: usize) -> u32 {
     u32::try_from(TOTAL / peers.max(1))
         .unwrap_or(MAX_WINDOW)

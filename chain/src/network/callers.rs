@@ -21,7 +21,8 @@ const MAX_FOLLOWERS: usize = 16;
 /// Maximum number of connections per peer. An old connection may linger after a new one is opened.
 const MAX_CONNECTIONS_PER_PEER: usize = 4;
 
-/// A peer with incoming connections. Each of them holds a reference, and closes when the peer is evicted.
+/// A peer with incoming connections. Each connection holds a reference, and closes when the peer is
+/// evicted.
 #[derive(Debug)]
 pub(super) struct Caller {
     process: [u8; 16],
@@ -45,6 +46,7 @@ impl Callers {
     ) -> Result<Arc<Caller>, VarInt> {
         let connections = |caller: &Arc<Caller>| Arc::strong_count(caller) - 1;
         self.0.retain(|_, caller| connections(caller) > 0);
+
         match self.0.get(&key) {
             Some(known) if known.process != process => return Err(TWIN),
             Some(known) if connections(known) >= MAX_CONNECTIONS_PER_PEER => return Err(REFUSED),
@@ -52,6 +54,7 @@ impl Callers {
             None if is_exempt(&key) => {}
             None => self.make_room(source, is_exempt)?,
         }
+
         let evicted = CancellationToken::new();
         let share = Share::new_for_peer();
         let caller = Arc::new(Caller {
@@ -77,12 +80,14 @@ impl Callers {
         if followers.len() < MAX_FOLLOWERS {
             return Ok(());
         }
+
         let places = |source: IpAddr| followers.iter().filter(|(_, at)| *at == source).count();
         let max = followers.iter().max_by_key(|(_, at)| places(*at));
         // Require a difference of two, or two addresses would keep evicting each other.
         let (key, _) = max
             .filter(|(_, at)| places(*at) > places(source) + 1)
             .ok_or(REFUSED)?;
+
         self.0
             .remove(key)
             .iter()
@@ -112,6 +117,7 @@ mod tests {
             .filter_map(|key| admit(&mut callers, key, 1).ok())
             .collect();
         assert_eq!(first.len(), MAX_FOLLOWERS);
+
         let second: Vec<_> = (40..80)
             .filter_map(|key| admit(&mut callers, key, 2).ok())
             .collect();
@@ -123,8 +129,10 @@ mod tests {
             (second.len(), evicted),
             (MAX_FOLLOWERS / 2, MAX_FOLLOWERS / 2)
         );
+
         assert_eq!(admit(&mut callers, 80, 1).err(), Some(REFUSED));
         assert!(admit(&mut callers, SEATED, 1).is_ok());
+
         drop(second);
         assert!(
             admit(&mut callers, 80, 1).is_ok(),
@@ -142,6 +150,7 @@ mod tests {
             (all.len(), admit(&mut callers, SEATED, 2).err()),
             (MAX_CONNECTIONS_PER_PEER, Some(TWIN))
         );
+
         drop(all);
         assert!(admit(&mut callers, SEATED, 2).is_ok());
     }

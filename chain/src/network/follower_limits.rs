@@ -92,6 +92,7 @@ mod tests {
                     .await
             });
         }
+
         let mut before = 0;
         while order.recv().await != Some(2) {
             before += 1;

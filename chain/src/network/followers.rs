@@ -39,6 +39,7 @@ impl Followers {
             has_rpc_tokens,
             is_channel,
         });
+
         let changed = followers.clone();
         wmall_runtime::live::offer(
             "followers",
@@ -52,6 +53,7 @@ impl Followers {
                 Ok(())
             },
         );
+
         followers
     }
 
@@ -72,6 +74,7 @@ impl Followers {
             .unwrap_or_else(PoisonError::into_inner)
             .allow
             .contains(&Hex(*key));
+
         match self.is_open() {
             _ if is_listed || is_validator(key, handles, self.is_channel) => Access::ReadAndRelay,
             _ if !self.is_channel && is_of_member(key, handles) => Access::ReadAndRelay,
@@ -82,7 +85,8 @@ impl Followers {
     }
 }
 
-/// Returns the keys of the nodes that stand for a seat or have one in the next epoch. The ledger limits their number.
+/// Returns the keys of the election candidates and of the next epoch's validators. The ledger
+/// limits their number.
 pub(super) fn contenders(handles: &NetworkHandles) -> Vec<PublicKey> {
     let state = handles.ledger.view();
     let state = Reader(&state);
@@ -103,7 +107,8 @@ pub(super) fn contenders(handles: &NetworkHandles) -> Vec<PublicKey> {
         .collect()
 }
 
-/// Whether a member of the association has registered the key. Otherwise the validators could keep out their rivals.
+/// Whether a member of the association has registered the key. Such keys need no listing, so that
+/// validators cannot lock out rival candidates.
 fn is_of_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
     wmall_chain_runtime::gov::may_follow(Reader(&*handles.ledger.state()), key).unwrap_or(false)
 }
@@ -118,10 +123,12 @@ fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> 
     if newest.next().is_some_and(|set| set.seat_of(key).is_some()) {
         return true;
     }
+
     let state = handles.ledger.state();
     let is_next = Reader(&*state)
         .seats()
         .is_ok_and(|seats| seats.next.is_some_and(|next| next.keys.contains(key)));
+
     let just_left = newest
         .next()
         .filter(|set| set.seat_of(key).is_some())
@@ -139,6 +146,7 @@ fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> 
                 }
             })
         });
+
     is_next || just_left
 }
 
@@ -168,6 +176,7 @@ mod tests {
             );
             followers.access(&[2; 32], &handles)
         };
+
         assert_eq!(
             [access(false, false), access(false, true)],
             [Access::None; 2]

@@ -32,6 +32,7 @@ pub(super) struct Peer {
     pub(super) process: [u8; 16],
 }
 
+/// The handshake message that each end sends.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Hello {
     chain: [u8; 32],
@@ -48,6 +49,7 @@ enum End {
     Acceptor = 2,
 }
 
+/// Returns the digest that one end signs. It binds the `Hello` to this TLS session.
 fn signed(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], String> {
     let mut derived = [0u8; 32];
     let exported = connection.export_keying_material(
@@ -56,6 +58,7 @@ fn signed(connection: &Connection, end: End, hello: &Hello) -> Result<[u8; 32], 
         &[end as u8],
     );
     exported.map_err(|_| "cannot export keying material from the TLS session")?;
+
     let content = encode(&(derived, hello.chain, hello.key, hello.process));
     Ok(blake3::derive_key(
         "wmall 2026 validator hello v1",
@@ -80,6 +83,7 @@ impl Introduction {
             signature: [0; 64],
         };
         hello.signature = self.key.signer().sign(&signed(connection, end, &hello)?);
+
         write_frame(stream, encode(&hello))
             .await
             .map_err(|e| e.to_string())
@@ -95,6 +99,7 @@ impl Introduction {
             .await
             .map_err(|e| e.to_string())?;
         let hello: Hello = decode(&bytes).map_err(|e| e.to_string())?;
+
         if hello.chain != self.chain.0.0 {
             return Err("the peer belongs to a different chain".into());
         }
@@ -105,6 +110,7 @@ impl Introduction {
         ) {
             return Err("the peer's handshake signature does not match its key".into());
         }
+
         Ok(Peer {
             key: hello.key,
             process: hello.process,
@@ -118,6 +124,7 @@ impl Introduction {
             self.say(connection, End::Dialer, &mut send).await?;
             self.hear(connection, End::Acceptor, &mut receive).await
         };
+
         tokio::time::timeout(LIMIT, talk)
             .await
             .map_err(|_| "the handshake timed out")?
@@ -132,6 +139,7 @@ impl Introduction {
             self.say(connection, End::Acceptor, &mut send).await?;
             Ok(peer)
         };
+
         tokio::time::timeout(LIMIT, talk)
             .await
             .map_err(|_| "the handshake timed out")?

@@ -16,6 +16,7 @@ use crate::tests::{Chain, LONG};
 async fn a_hostile_validator_changes_nothing_and_is_noted() {
     let mut chain = Chain::new(4);
     (0..3).for_each(|i| chain.start(i));
+
     let key = KeyFile::load(&chain.configs[3].raw.key).unwrap();
     let victims: Vec<_> = chain.configs[..3]
         .iter()
@@ -28,6 +29,7 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
             .put(round as usize % 3, round * 10..round * 10 + 10)
             .await;
     }
+
     let client = chain.client(0).await;
     let topic = Subject::Topic("equivocation".into());
     let recorded = async {
@@ -44,6 +46,7 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
     tokio::time::timeout(LONG, recorded)
         .await
         .expect("the double vote was not recorded on the chain");
+
     attack.abort();
     for i in 0..3 {
         chain.stop(i).await;
@@ -66,6 +69,7 @@ async fn a_validator_that_dials_itself_is_no_second_process_with_its_key() {
     )
     .unwrap();
     wmall_tasks::spawn(peers.clone().serve());
+
     for (process, is_second) in [(peers.own.process, false), ([7; 16], true)] {
         let connection = peers.socket.connect(raw.listen).unwrap().await.unwrap();
         // The accepting end may close the connection before its `Hello` arrives.

@@ -38,18 +38,20 @@ impl Peers {
     pub(super) async fn read_from(self: &Arc<Self>, connection: &Connection, peer: Peer) {
         let Peer { key, process } = peer;
         if key == self.own.key.public() {
-            // A validator dials itself if another one publishes its address, by mistake or maliciously. That
-            // is no duplicate.
+            // A validator dials itself if another validator publishes its address, by mistake or
+            // maliciously. Only a different process id means that the key is in use twice.
             if process != self.own.process {
                 let from = connection.remote_address().to_string();
                 let _ = self.heard.votes.send((PeerEvent::OwnKey(from), None)).await;
             }
             return;
         }
+
         if self.followers.access(&key, &self.handles) == Access::None {
             tracing::warn!(key = %Hex(key), "rejected a peer that is neither a validator nor in `followers.allow`");
             return connection.close(NOT_ALLOWED, b"");
         }
+
         let from = source(connection.remote_address().ip());
         let contenders = contenders(&self.handles);
         let is_exempt = |key: &PublicKey| self.has_seat(key) || contenders.contains(key);
@@ -58,6 +60,7 @@ impl Peers {
             Ok(caller) => caller,
             Err(reason) => return connection.close(reason, b""),
         };
+
         // A follower is not dialled, so messages to it are sent on this connection.
         let is_member = self.is_member(&key);
         let visitor = (!is_member).then(|| {
@@ -77,6 +80,7 @@ impl Peers {
             }
             link
         });
+
         let answering = async {
             match &visitor {
                 Some(link) => link.send_on(connection).await,
@@ -91,6 +95,7 @@ impl Peers {
             () = caller.evicted.cancelled() => {}
             () = self.loss_of_access(&key) => connection.close(NOT_ALLOWED, b""),
         }
+
         if let Some(link) = visitor {
             let mut links = lock(&self.links);
             if links
@@ -109,6 +114,8 @@ impl Peers {
         }
     }
 
+    /// Serves the message and request streams that the peer opens, until the connection closes or
+    /// the peer violates the protocol.
     pub(super) async fn read_streams(
         self: &Arc<Self>,
         connection: &Connection,
@@ -117,6 +124,7 @@ impl Peers {
         let mut tasks = tokio::task::JoinSet::new();
         let turn = Arc::new(tokio::sync::Mutex::new(()));
         let address = source(connection.remote_address().ip());
+
         loop {
             let this = self.clone();
             let turn = turn.clone();
@@ -147,6 +155,8 @@ impl Peers {
         }
     }
 
+    /// Reads and verifies the messages of one stream, and queues them for the engine. An error
+    /// disconnects the peer.
     async fn read_messages(
         &self,
         mut stream: RecvStream,
@@ -157,16 +167,19 @@ impl Peers {
             return Ok(());
         }
         let class = Class::of(class[0]).ok_or("unknown stream class")?;
+
         // Limit the bytes from this stream that wait for the engine. A single message may exceed the limit.
         let window = self.socket.window() as usize;
         let mut rejected = 0;
         let room = Arc::new(Semaphore::new(window));
+
         loop {
             let bytes = match read_message(&mut stream, (class, self.has_seat(&from))).await {
                 Ok(bytes) => bytes,
                 Err(FrameError::Ended) => return Ok(()),
                 Err(error) => return Err(error.to_string()),
             };
+
             let queue = match class {
                 _ if !self.has_seat(&from) => {
                     tokio::time::sleep(FOLLOWER_PAUSE).await;
@@ -175,12 +188,14 @@ impl Peers {
                 Class::Votes => &self.heard.votes,
                 Class::Batches => &self.heard.batches,
             };
+
             let length = u32::try_from(bytes.len().min(window)).unwrap_or(u32::MAX);
             let waiting = room
                 .clone()
                 .acquire_many_owned(length)
                 .await
                 .map_err(|e| e.to_string())?;
+
             let heard = match self.check_on_worker((from, class, &share), bytes).await {
                 Ok(heard) => heard,
                 Err(why) => {
@@ -192,6 +207,7 @@ impl Peers {
                     PeerEvent::Refused(from)
                 }
             };
+
             if queue.send((heard, Some(waiting))).await.is_err() {
                 return Ok(());
             }
@@ -209,6 +225,7 @@ impl Peers {
         let workers = &self.handles.workers;
         let length = bytes.len();
         let work = move || check(&handles, (from, class), &bytes);
+
         let checked = match class {
             _ if length <= MAX_INLINE_CHECK_BYTES => return work(),
             _ if !self.has_seat(&from) => share.cover(workers.followers.run(work)).await,
@@ -232,6 +249,7 @@ fn check(
     if matches!(message, Message::Batch(_)) != (class == Class::Batches) {
         return Err("the message was sent on a stream of another class".into());
     }
+
     let sets = handles.rules.sets();
     let rules = Rules {
         chain: &handles.ledger.chain,
@@ -245,6 +263,7 @@ fn check(
         Err(Rejected::UnknownEpoch(_)) => return Ok(PeerEvent::FutureEpoch(from)),
         Err(why) => return Err(why.to_string()),
     };
+
     if let Some((digest, batch)) = verified.batch() {
         // A block must fit in the block log, whichever validators built its batches.
         let max = handles.rules.max_batch_bytes();
@@ -254,6 +273,7 @@ fn check(
                 batch.payload.len()
             ));
         }
+
         // A batch may arrive from several peers. If it is already stored, its transactions were verified
         // before.
         if !handles.batches.has(&digest) {
@@ -266,6 +286,7 @@ fn check(
                 .insert(digest, batch.payload.len(), checked);
         }
     }
+
     Ok(PeerEvent::Message(Box::new(verified)))
 }
 
@@ -293,6 +314,7 @@ mod tests {
         let id = chain.genesis.id();
         let peer = KeyFile::load(&chain.configs[1].raw.key).unwrap();
         let user = KeyFile::generate().unwrap();
+
         let body = || wmall_ledger::Body {
             module: 2,
             payload: vec![1],
@@ -305,8 +327,10 @@ mod tests {
             assert!(among_votes.unwrap_err().contains("another class"));
             check(&handles, (peer.public(), Class::Batches), &bytes).map(drop)
         };
+
         let good: Vec<Transaction> = (0..3).map(sign).collect();
         assert_eq!(heard(join_batch(&good)), Ok(()));
+
         let with = |change: &dyn Fn(&mut Transaction)| {
             let mut all = good.clone();
             change(&mut all[1]);
@@ -314,6 +338,7 @@ mod tests {
         };
         assert!(with(&|t| t.unsigned.nonce = 9).contains("signature"));
         assert!(with(&|t| t.signatures.clear()).contains("signatures"));
+
         let malleated = with(&|t| {
             let mut carry = 0;
             let second = &mut t.signatures[0].signature[32..];
@@ -328,6 +353,7 @@ mod tests {
             }
         });
         assert!(malleated.contains("signature"), "{malleated}");
+
         assert!(heard(b"no transactions".to_vec()).is_err());
     }
 }

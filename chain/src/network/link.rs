@@ -121,6 +121,7 @@ impl Link {
                         continue;
                     }
                 };
+
                 let begun = Instant::now();
                 self.send_on(&connection).await;
                 self.record_end(&connection);
@@ -129,15 +130,18 @@ impl Link {
                 }
                 break;
             }
+
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
     }
 
+    /// Reports a connection that the peer closed with `TWIN` or `NOT_ALLOWED`.
     fn record_end(&self, connection: &Connection) {
         let Some(ConnectionError::ApplicationClosed(closed)) = connection.close_reason() else {
             return;
         };
+
         if closed.error_code == TWIN {
             self.refused_as_twin.notify_one();
         } else if closed.error_code == NOT_ALLOWED {
@@ -158,6 +162,7 @@ impl Link {
         let resolved = resolving
             .map_err(|_| "name resolution timed out")?
             .map_err(|e| e.to_string())?;
+
         let mut last = format!("{address} does not resolve to an IP address");
         for at in Vec::from_iter(resolved) {
             let connecting = match socket.connect(at) {
@@ -167,6 +172,7 @@ impl Link {
                     continue;
                 }
             };
+
             let connected = match tokio::time::timeout(DIAL_TIMEOUT, connecting).await {
                 Ok(Ok(connection)) => {
                     let peer = own
@@ -178,12 +184,14 @@ impl Link {
                 Ok(Err(error)) => Err(error.to_string()),
                 Err(_) => Err("the connection attempt timed out".into()),
             };
+
             match connected {
                 Ok((connection, peer)) if peer.key == self.key => return Ok(connection),
                 Ok(_) => last = "a peer with a different key is listening at this address".into(),
                 Err(why) => last = why,
             }
         }
+
         Err(last)
     }
 
@@ -192,15 +200,18 @@ impl Link {
         self.connection.send_replace(Some(connection.clone()));
         self.votes().forget_sent();
         self.batches().forget_sent();
+
         let [votes, batches] = Class::ALL.map(|class| self.drain(class, connection));
         tokio::select! {
             () = votes => {}
             () = batches => {}
             _ = connection.closed() => {}
         }
+
         self.connection.send_replace(None);
     }
 
+    /// Opens the stream of one class and writes its queued messages until the stream fails.
     async fn drain(&self, class: Class, connection: &Connection) {
         let Ok(mut stream) = connection.open_uni().await else {
             return;
@@ -208,8 +219,10 @@ impl Link {
         if stream.write_all(&[class as u8]).await.is_err() {
             return;
         }
+
         // Votes have priority over batches.
         let _ = stream.set_priority(-(class as i32));
+
         loop {
             let next = match class {
                 Class::Votes => self.votes().pop(Instant::now()),
@@ -232,6 +245,7 @@ impl Link {
             if let Some(message) = self.batch_log.message_in_memory(&digest) {
                 return Some(message);
             }
+
             let log = self.batch_log.clone();
             let reading = self.workers.reads.run(move || log.message(&digest));
             if let Ok(Some(message)) = reading.await {

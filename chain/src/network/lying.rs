@@ -28,6 +28,7 @@ pub(super) fn corrupt_response(directory: &Path, mut response: Response) -> Resp
     let Some(told) = liars.get_mut(directory) else {
         return response;
     };
+
     match &mut response {
         Response::Checkpoint(checkpoint) if told.insert("checkpoint") => checkpoint.leaves += 1,
         Response::Blocks(blocks, _) if told.insert("blocks") => blocks[0].proposed_ms += 1,

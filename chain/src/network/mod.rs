@@ -86,7 +86,8 @@ impl Drop for PeerLink {
     }
 }
 
-/// Responds to a peer's request, on a worker thread. The source is the mempool quota of its transactions.
+/// Responds to a peer's request, on a worker thread. Relayed transactions count against the mempool
+/// quota of the given `Source`.
 pub(crate) type Responder = Arc<dyn Fn(Request, &Source) -> Response + Send + Sync>;
 
 /// Handles to the other components that the network needs.
@@ -135,11 +136,13 @@ impl Peers {
             .last()
             .map_or(0, |set| set.keys().len().saturating_sub(1));
         socket.set_window(budget::window(peers));
+
         let own = Introduction {
             chain: handles.ledger.chain,
             key,
             process: wmall_runtime::random::bytes(),
         };
+
         Ok(Arc::new(Self {
             handles,
             own,
@@ -160,6 +163,7 @@ impl Peers {
         let own = self.own.key.public();
         let peers = members.iter().filter(|(key, _)| *key != own).count();
         self.socket.set_window(budget::window(peers));
+
         let mut links = lock(&self.links);
         links.retain(|key, reached| {
             let now = members
@@ -168,6 +172,7 @@ impl Peers {
                 .map(|(_, addresses)| addresses);
             reached.addresses.as_ref() == now
         });
+
         for (key, addresses) in members.iter().filter(|(key, _)| *key != own) {
             links.entry(*key).or_insert_with(|| {
                 let link = Arc::new(self.new_link(*key, budget::vote_queue(peers)));
@@ -183,6 +188,7 @@ impl Peers {
                         this.read_outgoing_connection(&dialing)
                     );
                 });
+
                 PeerLink {
                     link,
                     addresses: Some(addresses.clone()),
@@ -191,6 +197,7 @@ impl Peers {
             });
         }
         drop(links);
+
         self.changed.send_modify(|changes| *changes += 1);
     }
 
@@ -296,6 +303,7 @@ impl Peers {
         )
     }
 
+    /// Visits the link of each recipient. `To::All` means all validators, without followers.
     fn each_link(&self, to: To, mut with: impl FnMut(&Link)) {
         let links = lock(&self.links);
         match to {
@@ -345,6 +353,7 @@ impl Peers {
             .get(peer)
             .and_then(|reached| reached.link.connection());
         let connection = connection.ok_or("not connected")?;
+
         let asked = async {
             let stream = connection.open_bi().await.map_err(|e| e.to_string())?;
             ask(stream, request).await.map_err(|e| e.to_string())
@@ -360,6 +369,7 @@ impl Peers {
             let Some((incoming, introducing)) = admit(incoming, &self.introductions) else {
                 continue;
             };
+
             let this = self.clone();
             wmall_tasks::spawn(async move {
                 let Ok(connecting) = this.socket.accept(incoming) else {
@@ -368,6 +378,7 @@ impl Peers {
                 let Ok(connection) = connecting.await else {
                     return;
                 };
+
                 let introduced = this.own.accept(&connection).await;
                 drop(introducing);
                 match introduced {
@@ -380,6 +391,7 @@ impl Peers {
                         )
                     }
                 }
+
                 connection.close(REFUSED, b"");
             });
         }
@@ -404,6 +416,7 @@ impl Peers {
         while self.is_member(key) == was_member && changed.changed().await.is_ok() {}
     }
 
+    /// Whether the key belongs to a validator of any known epoch.
     fn has_seat(&self, key: &PublicKey) -> bool {
         self.handles
             .rules

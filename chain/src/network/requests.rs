@@ -18,6 +18,7 @@ use super::{Peers, REQUEST_TIMEOUT};
 const RESPONSE_PRIORITY: i32 = -(Class::ALL.len() as i32);
 
 impl Peers {
+    /// Reads one request from the stream and writes the response.
     pub(super) async fn answer(
         &self,
         (from, address): (&PublicKey, IpAddr),
@@ -26,6 +27,7 @@ impl Peers {
     ) {
         // Keep only one request and its response in memory per connection.
         let _turn = turn.lock().await;
+
         let making = async {
             let request = read_request(&mut receive).await.ok()?;
             if matches!(request, Request::Submit(_))
@@ -34,6 +36,7 @@ impl Peers {
                 tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
                 return None;
             }
+
             // Votes and batches have priority over blocks and snapshots.
             let _ = send.set_priority(RESPONSE_PRIORITY);
             self.make_response(request, from, (!self.is_member(from)).then_some(address))
@@ -42,6 +45,7 @@ impl Peers {
         let Ok(Some(bytes)) = tokio::time::timeout(REQUEST_TIMEOUT, making).await else {
             return;
         };
+
         // quinn does not show how much of a stream is acknowledged, so allow for the slowest accepted rate.
         let limit = REQUEST_TIMEOUT * bytes.len().div_ceil(PROGRESS_BYTES) as u32;
         let sending = async {
@@ -63,13 +67,16 @@ impl Peers {
     ) -> Option<Vec<u8>> {
         let has_transactions = matches!(request, Request::Submit(_));
         let is_long = matches!(request, Request::Blocks { .. } | Request::File { .. });
-        // Followers share one mempool quota. A candidate has its own, so that they cannot keep it from a roll call.
+
+        // Followers share one mempool quota. A candidate has its own quota, so that other followers
+        // cannot make it miss a roll call.
         let source = Source(follower.filter(|_| has_transactions).map(|_| {
             match contenders(&self.handles).contains(from) {
                 true => Hex(*from).to_string().into(),
                 false => "validators without a seat".into(),
             }
         }));
+
         let respond = self.handles.respond.clone();
         #[cfg(any(test, feature = "testing"))]
         let directory = self.handles.ledger.directory.clone();
@@ -79,6 +86,7 @@ impl Peers {
             let response = super::lying::corrupt_response(&directory, response);
             encode(&response)
         };
+
         let workers = &self.handles.workers;
         let pool = if follower.is_some() && !is_long {
             &workers.followers
@@ -86,6 +94,7 @@ impl Peers {
             &workers.reads
         };
         let response = async { pool.run(make).await.ok() };
+
         match follower {
             Some(_) if has_transactions => self.follower_limits.check(response).await,
             Some(address) if is_long => {

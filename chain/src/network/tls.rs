@@ -90,6 +90,7 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
     let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
     let provider = Arc::new(default_provider());
     let tls13 = &[&rustls::version::TLS13];
+
     let server = rustls::ServerConfig::builder_with_provider(provider.clone());
     let server = server
         .with_protocol_versions(tls13)
@@ -99,6 +100,7 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
         .with_single_cert(vec![own.cert.der().clone()], key.into())
         .map_err(text)?;
     server.alpn_protocols = vec![ALPN.to_vec()];
+
     let client = rustls::ClientConfig::builder_with_provider(provider);
     let client = client.with_protocol_versions(tls13).map_err(text)?;
     let client = client
@@ -106,6 +108,7 @@ pub(super) fn configs() -> Result<(ServerConfig, ClientConfig), String> {
         .with_custom_certificate_verifier(Arc::new(Any));
     let mut client = client.with_no_client_auth();
     client.alpn_protocols = vec![ALPN.to_vec()];
+
     let mut server =
         ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
     server.transport_config(Arc::new(transport(MAX_WINDOW, MAX_WINDOW)));

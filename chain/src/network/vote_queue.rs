@@ -100,6 +100,7 @@ impl VoteQueue {
         {
             return;
         }
+
         self.bytes += message.bytes.len();
         let kind = message.kind();
         match kind.and_then(|_| {
@@ -111,6 +112,7 @@ impl VoteQueue {
             Some(former) => self.bytes -= std::mem::replace(former, message).bytes.len(),
             None => self.messages.push_back(message),
         }
+
         while self.bytes > self.max_bytes && self.messages.len() > 1 {
             self.take_oldest();
         }
@@ -132,6 +134,7 @@ impl VoteQueue {
                 },
             );
         }
+
         Some(message.bytes)
     }
 
@@ -206,15 +209,18 @@ mod tests {
         let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
         let wish = |byte| [long(byte, Kind::ViewChange)];
+
         let is_sent = |second: &u64| sent(&mut queue, &wish(1), at(*second)) == [1];
         assert_eq!((0..8).filter(is_sent).collect::<Vec<_>>(), [0, 1, 3, 5, 7]);
         assert_eq!(sent(&mut queue, &wish(2), at(7)), [2]);
+
         queue.forget_sent();
         assert_eq!(
             sent(&mut queue, &wish(2), at(7)),
             [2],
             "a new connection has brought nothing yet"
         );
+
         let short = Outgoing::new(vec![3; MAX_SMALL_MESSAGE], Some(Kind::ViewChange));
         assert_eq!(sent(&mut queue, &[short.clone(), short], at(7)), [3, 3]);
     }

@@ -21,14 +21,15 @@ const MAX_FOLLOWER_MESSAGE: usize = 64 << 10;
 const MAX_BATCH_MESSAGE: usize = MAX_BATCH_BYTES + 256;
 /// Maximum size of a response in bytes, enough for the largest block.
 const MAX_RESPONSE: usize = 320 << 20;
-/// Bytes of a frame that count as progress. A faulty peer cannot hold up a catch-up with less per request timeout.
+/// Bytes of a frame that must arrive within each request timeout, so that a faulty peer cannot
+/// stall a catch-up by trickling data.
 pub(super) const PROGRESS_BYTES: usize = 1 << 20;
 /// Maximum initial allocation for a frame, in bytes. A batch of the usual size fits without reallocation.
 const INITIAL_FRAME_CAPACITY: usize = 272 << 10;
 
-/// Close code: another process with the peer's key is already connected. `REFUSED` is the code for
-/// unspecified reasons.
+/// Close code: another process with the peer's key is already connected.
 pub(super) const TWIN: VarInt = VarInt::from_u32(1);
+/// Close code: any reason that has no code of its own.
 pub(super) const REFUSED: VarInt = VarInt::from_u32(2);
 /// Close code: the peer is neither a validator nor an allowed follower.
 pub(super) const NOT_ALLOWED: VarInt = VarInt::from_u32(3);
@@ -137,6 +138,7 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
             "it has {length} bytes, but the limit is {max}"
         )));
     }
+
     let mut bytes = Vec::with_capacity(length.min(INITIAL_FRAME_CAPACITY));
     let mut reported = 0;
     while bytes.len() < length {
@@ -146,11 +148,13 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
             .await
             .map_err(|_| FrameError::Ended)?;
         bytes.extend_from_slice(&chunk.ok_or(FrameError::Ended)?.bytes);
+
         if bytes.len() - reported >= PROGRESS_BYTES {
             reported = bytes.len();
             wmall_transport::progress::report();
         }
     }
+
     Ok(bytes)
 }
 
@@ -172,6 +176,7 @@ pub(super) async fn read_request(stream: &mut RecvStream) -> Result<Request, Fra
     decode(&bytes).map_err(|e| FrameError::Malformed(e.to_string()))
 }
 
+/// Sends a request on a new stream and reads the response.
 pub(super) async fn ask(
     (mut send, mut receive): (SendStream, RecvStream),
     request: &Request,

@@ -21,14 +21,17 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
         ("rpc.listen", raw.rpc.as_ref().map(|rpc| rpc.listen)),
         ("ops.listen", raw.ops.as_ref().map(|ops| ops.listen)),
     ])?;
+
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
     if let Some(access) = raw.rpc.as_ref().and_then(|rpc| rpc.access.as_ref()) {
         Access::load(access).map_err(RunError::Access)?;
     }
+
     let genesis = GenesisFiles::new(&raw.genesis).load()?;
     if let Some(store) = archive_store(config, &genesis)? {
         Identity::load(&store.identity_dir)?.check_key()?;
     }
+
     let is_initialised = InitRecord::exists(&raw.data_dir);
     // `validator init` creates a missing key.
     if is_initialised || raw.key.exists() {
@@ -37,6 +40,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
             .then(|| InitRecord::read(&raw.data_dir, &key, &genesis.id()))
             .transpose()?;
     }
+
     Ok(is_initialised)
 }
 

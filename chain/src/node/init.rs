@@ -75,6 +75,7 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     if InitRecord::exists(directory) && !options.rejoin {
         return Err(InitError::Exists(directory.display().to_string()));
     }
+
     fs::create_dir_all(directory).map_err(at(directory))?;
     let fresh = !key_path.exists();
     let key = if fresh {
@@ -84,7 +85,9 @@ pub fn init(config: &Config, options: InitOptions) -> Result<Hex, InitError> {
     } else {
         KeyFile::load(key_path)?
     };
+
     move_vote_log_aside(directory).map_err(at(directory))?;
+
     let was_closed = || {
         Some(
             serde_json::from_slice::<InitRecord>(&fs::read(directory.join(BORN)).ok()?)
@@ -111,6 +114,7 @@ pub(crate) fn move_vote_log_aside(directory: &Path) -> std::io::Result<()> {
     if !votes.exists() {
         return Ok(());
     }
+
     if aside.exists() {
         fs::remove_dir_all(&aside)?;
     }
@@ -135,6 +139,7 @@ impl InitRecord {
         })?;
         let born: Self = serde_json::from_slice(&text)
             .map_err(|e| RunError::Folders(format!("cannot parse {shown}/{BORN}: {e}")))?;
+
         if born.key != Hex(key.public()) {
             return Err(RunError::Folders(format!(
                 "{shown} belongs to a different validator, with key {}",
@@ -153,12 +158,14 @@ impl InitRecord {
         self.key.0
     }
 
-    /// Whether a vote log in this directory can have been written here. With a new key, the log is created
-    /// just before the first start is recorded; otherwise only afterwards.
+    /// Whether this validator could have written a vote log in this directory. With a new key, the
+    /// log is created just before the first start is recorded. With an existing key, it is written
+    /// only afterwards.
     pub(crate) fn may_have_votes(&self) -> bool {
         self.fresh || self.chain.is_some()
     }
 
+    /// Whether followers are rejected by default.
     pub(crate) fn is_closed(&self) -> bool {
         self.closed
     }

@@ -15,23 +15,27 @@ const GRACE_CHECKS: u32 = 5;
 /// A problem's log message, and its details while it lasts.
 type Problem = (&'static str, Option<String>);
 
-/// Runs until the validator stops.
+/// Checks the status once a second until the validator stops.
 pub(crate) async fn monitor(api: Api) {
     let mut height = 0;
     let mut halted_checks = 0u32;
     let mut active = BTreeSet::new();
+
     loop {
         tokio::time::sleep(INTERVAL).await;
         let status = api.view();
+
         let is_full = status.disk.is_some_and(|disk| disk.full);
         let is_waiting = api.wants_block() && !is_full && status.seat.is_some();
         api.set_stalled(is_waiting && status.height == height);
         height = status.height;
+
         halted_checks = if halt_cause(&status).is_some() {
             halted_checks.saturating_add(1)
         } else {
             0
         };
+
         for (problem, details) in problems(&status, halted_checks > GRACE_CHECKS) {
             match details {
                 Some(details) if active.insert(problem) => tracing::warn!(details, "{problem}"),
@@ -58,6 +62,8 @@ fn halt_cause(
     (status.state == "waiting").then(|| "it is waiting for the archive".into())
 }
 
+/// Lists every monitored problem, with details for the active ones. `is_lasting` means that a halt
+/// has outlasted `GRACE_CHECKS`.
 fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
     let stall = || {
         status
@@ -65,6 +71,7 @@ fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
             .then(|| format!("no new block since block {} for 30 s", status.height))
     };
     let halt = halt_cause(status).filter(|_| is_lasting).or_else(stall);
+
     let free = |is: fn(&wmall_chain_api::DiskView) -> bool| {
         status
             .disk
@@ -79,6 +86,7 @@ fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
         .rejoin
         .map(|rejoin| rejoin.wait_ms)
         .filter(|wait_ms| *wait_ms > 0);
+
     [
         ("the chain is halted", halt),
         (

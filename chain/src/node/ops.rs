@@ -220,9 +220,11 @@ impl Ops for ValidatorOps {
         for (gauge, value) in &self.gauges {
             set(gauge, value(&status));
         }
+
         self.wanted.set(self.api.wants_block().into());
         self.ahead.set(status.clock_ahead_ms as f64 / 1e3);
         self.clock.set(self.api.clock_off_by_ms() as f64 / 1e3);
+
         // The validator needs this certificate to reach the store. An unreadable one is reported as expired.
         let certificate = self
             .store

@@ -31,7 +31,7 @@ pub(crate) struct Parts {
     pub(crate) sync: Arc<SyncStatus>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) workers: Arc<Workers>,
-    /// Set if the chain is a successor.
+    /// The state inherited from the predecessor chain. `None` unless this chain is a successor.
     pub(crate) inherited: Option<Arc<OpeningState>>,
 }
 

@@ -29,6 +29,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
     let Opened {
         parts, mut votes, ..
     } = open(config, &real_disks(directory), &key, &genesis)?;
+
     if let Some(fork) = parts.ledger.fork() {
         return Err(RunError::Resume(format!("the chain has forked: {fork}")));
     }
@@ -38,6 +39,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
             "this validator's last final block is {last}, not {height}"
         )));
     }
+
     let seats = Reader(&*parts.ledger.state()).seats()?;
     let accepted = seats
         .next
@@ -48,6 +50,7 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
             .find(|(who, _)| *who == key.public())
     });
     drop(parts);
+
     // The batches hold rejoin requests, which would stop their validators if they executed now.
     for name in ["batches", "transactions"] {
         match std::fs::remove_dir_all(directory.join(name)) {
@@ -60,9 +63,11 @@ pub fn resume(config: &Config, height: u64) -> Result<(), RunError> {
             _ => {}
         }
     }
+
     let synced = std::fs::File::open(directory).and_then(|directory| directory.sync_all());
     synced.map_err(|error| {
         RunError::Resume(format!("cannot sync {}: {error}", directory.display()))
     })?;
+
     votes.discard_votes(own.map(|(_, nonce)| nonce))
 }

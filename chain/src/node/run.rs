@@ -52,8 +52,10 @@ pub(crate) async fn run_on(
     let rule = genesis.archive;
     let time = genesis.time;
     let store = archive_store(&config, &genesis)?;
+
     let _lock = FolderLock::acquire(&config.raw.data_dir)?;
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
+
     let own_key = key.clone();
     let settings = config.clone();
     // Opening may replay many blocks, so it runs on a blocking thread.
@@ -73,11 +75,13 @@ pub(crate) async fn run_on(
     let followers = followers(&config, is_closed, &parts);
     let peers = Peers::bind(address, key.clone(), parts.network(), to_engine, followers);
     let peers = peers.map_err(|why| RunError::Listen { address, why })?;
+
     let report = own.clone();
     // A send fails only if the engine has stopped.
     let report = move |block| drop(report.send(LocalEvent::Executed(block)));
     let executor = Executor::start(parts.extender(), parts.batches.clone(), report);
     let executor = executor.map_err(|_| RunError::Ended("the executor"))?;
+
     let durable = votes.durable().clone();
     let archived = durable.archived;
     let replica = Rbft::new(
@@ -94,6 +98,7 @@ pub(crate) async fn run_on(
     if let Some(rpc) = &config.raw.rpc {
         rpc::serve(rpc, api.clone(), &metrics, shutdown.clone()).await?;
     }
+
     let ops = ValidatorOps::new(api.clone(), &metrics, store.as_ref())?;
     let engine_metrics = EngineMetrics::new(&metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
@@ -102,12 +107,15 @@ pub(crate) async fn run_on(
         .clone()
         .serve(config.raw.ops.clone(), shutdown.clone())
         .await?;
+
     tracing::info!(%name, listen = %address, chain = %chain.0, "validator up");
     supervisor::ready();
+
     let serving = wmall_tasks::spawn(peers.clone().serve());
     let mut tasks = tokio::task::JoinSet::new();
     tasks.spawn_boxed(control.serve(answers(executor.clone())));
     let outgrown = outgrown(store.clone(), &name);
+
     // Without an archive, the closure drops `found`, which lets consensus start.
     let (found, newer_certificates) = oneshot::channel();
     let recovery = rule
@@ -132,6 +140,7 @@ pub(crate) async fn run_on(
             };
             start_archive(&parts, own.clone(), settings, &mut tasks)
         });
+
     let engine = EngineParts {
         ledger: parts.ledger.clone(),
         batches: parts.batches.clone(),
@@ -155,15 +164,18 @@ pub(crate) async fn run_on(
         heard,
         newer_certificates,
     };
+
     if let Some(index) = &parts.index {
         tasks.spawn_boxed(update_index(index.clone(), reader.clone()));
         tasks.spawn_boxed(refill_index(index.clone(), reader));
     }
     tasks.spawn_boxed(monitor(api));
+
     let outcome = tokio::select! {
         outcome = Engine::new(engine, replica).run(events, shutdown.clone()) => outcome,
         refused = outgrown => Err(RunError::OtherRelease(refused)),
     };
+
     // Stop the RPC and operations servers along with the engine.
     shutdown.request();
     serving.abort();
@@ -200,6 +212,7 @@ fn open_reader(
     let Some(store) = store else {
         return Ok((parts.reader(None), None));
     };
+
     let catalog = Catalog::open(&parts.ledger.directory);
     let catalog = Arc::new(
         catalog.map_err(|e| RunError::Folders(format!("cannot open the segment catalog: {e}")))?,

@@ -42,6 +42,7 @@ fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
         .parts
         .ledger
         .clone();
+
     let none = || {
         RunError::Snapshot(
             "the chain has no certified checkpoint yet, or this validator was catching up".into(),
@@ -49,6 +50,7 @@ fn take_stopped(config: &Config) -> Result<Sequence, RunError> {
     };
     let frozen = ledger.state().freeze()?.ok_or_else(none)?;
     let height = frozen.checkpoint.checkpoint.sequence;
+
     if ledger.snapshots.at(height).is_none() {
         let taken = take(&ledger.snapshots, frozen, &ledger.blocks);
         taken.map_err(|error| RunError::Snapshot(error.to_string()))?;

@@ -80,6 +80,7 @@ pub(crate) fn open(
     let directory = &config.raw.data_dir;
     let chain = genesis.id();
     let mut born = InitRecord::read(directory, key, &chain)?;
+
     let keys = genesis
         .validators
         .iter()
@@ -89,10 +90,11 @@ pub(crate) fn open(
     let first = first.map_err(wmall_chain_api::GenesisError::from)?;
     let (mut votes, is_empty) = open_votes(directory, &disk, (&chain, &born), &first)?;
     if is_empty && born.is_fresh() {
-        // Write a first record, so that a later start does not take the log for lost if no vote was cast by
-        // then.
+        // Write a first record. Otherwise a restart before the first vote would find an empty log
+        // and treat it as lost.
         votes.append_and_wait(&[Record::Archived(Sequence(0))])?;
     }
+
     let fresh = born.begin(directory, &chain)?;
     if is_empty && !fresh {
         tracing::warn!(
@@ -102,12 +104,14 @@ pub(crate) fn open(
         let nonce = Nonce(u64::from_le_bytes(wmall_runtime::random::bytes()));
         votes.append_and_wait(&[Record::Amnesia(nonce)])?;
     }
+
     let every = genesis.archive.unwrap_or_default().snapshot_blocks;
     let snapshots = Snapshots::open(&directory.join("snapshots"), every);
     let snapshots = Arc::new(snapshots.map_err(|e| RunError::Folders(e.to_string()))?);
     let history = || snapshots.newest_history();
     let blocks = BlockLog::open(directory, disk("blocks")?, &chain, history)?;
     let batches = Arc::new(BatchLog::open(disk("batches")?, &chain)?);
+
     let inherited = Inherited::find(genesis, &config.raw.genesis);
     let inherited = inherited.map_err(|e| RunError::Folders(e.to_string()))?;
     let sections = if genesis.protocol() > 1 {
@@ -122,6 +126,7 @@ pub(crate) fn open(
         &blocks,
     )?;
     adopt(&mut votes, &state)?;
+
     let head = state.head();
     // After a crash during a restore, the state may be at a snapshot that the block log does not reach yet.
     if let Some(snapshot) = snapshots.at(head.sequence)
@@ -131,6 +136,7 @@ pub(crate) fn open(
             .begin_log(&snapshot, &blocks)
             .map_err(|e| RunError::Folders(e.to_string()))?;
     }
+
     let durable = votes.durable();
     let parameters = Reader(&state).parameters()?;
     let max = config.raw.rpc.as_ref().map_or(0, |rpc| rpc.index_blocks);
@@ -139,6 +145,7 @@ pub(crate) fn open(
     } else {
         None
     };
+
     let client = LightClient::new(genesis).map_err(wmall_ledger::BadGenesis::from);
     let client = client.map_err(wmall_chain_api::GenesisError::from)?;
     let origin = (wmall_ledger::encode(genesis), client, parameters.config());
@@ -152,6 +159,7 @@ pub(crate) fn open(
     );
     let ledger =
         Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
+
     let consensus = Arc::<ConsensusStatus>::default();
     let clock = Arc::new(Clock::new());
     let capacity = config.raw.pool_transactions;
@@ -163,6 +171,7 @@ pub(crate) fn open(
         consensus.clone(),
         clock.clone(),
     );
+
     let extender = Extender {
         ledger,
         mempool: Arc::new(mempool),
@@ -175,12 +184,14 @@ pub(crate) fn open(
         mempool,
         recent,
     } = extender;
+
     // The council may have changed the parameters in the replayed blocks.
     let parameters = Reader(&*ledger.state()).parameters()?;
     let rules = Arc::new(MessageRules::new(
         durable.sets.clone(),
         parameters.max_batches as usize,
     ));
+
     let (archive, sync, workers) = Default::default();
     let parts = Parts {
         mempool,
@@ -197,6 +208,7 @@ pub(crate) fn open(
         inherited: inherited
             .map(|inherited| Arc::new(OpeningState::new(inherited, genesis.clone(), sections))),
     };
+
     Ok(Opened {
         parts: Arc::new(parts),
         votes,
@@ -251,13 +263,14 @@ fn open_votes(
         }
         opened => return opened.map(|(log, held)| (log, held == Held::Nothing)),
     }
+
     move_vote_log_aside(directory)
         .map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?;
     Ok((open()?.0, true))
 }
 
-/// Whether a state's last block is one of this data directory. A state that was copied from another validator may
-/// be ahead of the block log, or belong to another chain.
+/// Whether the state's last block is in this data directory's block log or snapshots. A state that
+/// was copied from another validator may be ahead of the block log, or belong to another chain.
 fn is_local(head: &Head, snapshots: &Snapshots, blocks: &BlockLog) -> bool {
     let is_restored = snapshots
         .at(head.sequence)
@@ -284,6 +297,7 @@ fn open_state(
 ) -> Result<LedgerState, RunError> {
     let path = directory.join("state");
     let inherit = |state: &_| inherited.map_or(Ok(()), |inherited| inherited.build(state));
+
     if let Some(store) = LsmStore::open_trusted(&path) {
         match LedgerState::open(Box::new(Buffered::write_back(store)), genesis, inherit) {
             // The state directory was empty or missing.
@@ -316,6 +330,7 @@ fn open_state(
             ),
         }
     }
+
     let store = Box::new(Buffered::write_back(LsmStore::create_anew(&path)?));
     let mut state = LedgerState::open(store, genesis, inherit)?;
     for snapshot in snapshots.all().into_iter().rev() {
@@ -324,6 +339,7 @@ fn open_state(
             Err(error) => {
                 let height = snapshot.index.sequence;
                 tracing::warn!(%error, %height, "failed to load a snapshot");
+
                 // If the disk is full, the snapshot may be fine and must not be deleted.
                 snapshots.check_can_write().map_err(|full| {
                     RunError::Folders(format!(
@@ -336,6 +352,7 @@ fn open_state(
             }
         }
     }
+
     Ok(state)
 }
 
@@ -345,6 +362,7 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
     let mut recalled = Vec::new();
     let mut bytes = 0;
     let mut height = ledger.state().head().sequence;
+
     while height > Sequence(0) && recalled.len() < RECALLED_BLOCKS && bytes < RECALLED_BYTES {
         // This is only a convenience for clients, so an unreadable block does not prevent startup.
         let Ok(Some(block)) = ledger.blocks.read(height) else {
@@ -354,6 +372,7 @@ fn load_recent_receipts(ledger: &Ledger, mempool: &Mempool) {
         recalled.push((height, block.header.time, block.receipts));
         height = Sequence(height.0 - 1);
     }
+
     recalled
         .into_iter()
         .rev()
@@ -369,16 +388,19 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
         if next > low {
             break;
         }
+
         let Some(block) = ledger.blocks.read(next)? else {
             return Err(RunError::Folders(format!(
                 "the block log ends before block {next}, but the vote log has a checkpoint at block {low}; \
                  run `wmall validator init --rejoin` to fetch the blocks from other validators"
             )));
         };
+
         extender.conclude(extender.replay_block(block)?)?;
         if extender.must_flush_state() {
             ledger.state_mut().settle()?;
         }
+
         // Keep the last checkpoint of each epoch: it proves the next validator set to clients and new
         // validators.
         if let Some(ended) = durable
@@ -389,9 +411,11 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
             ledger.state_mut().make_stable(ended)?;
         }
     }
+
     if let Some(stable) = &durable.stable {
         ledger.state_mut().make_stable(stable)?;
     }
+
     let executed = low.0;
     ledger.announce(|heights| {
         heights.executed = executed;

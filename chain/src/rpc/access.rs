@@ -37,6 +37,7 @@ impl Access {
             tokens,
         } = config.clone();
         std::fs::metadata(&tokens).map_err(|e| format!("{}: {e}", tokens.display()))?;
+
         let tls = Mutex::new(Tls::new(TlsFiles {
             certificate,
             key,
@@ -61,10 +62,12 @@ impl Access {
             .ok()?
             .strip_prefix("Bearer ")?;
         let hash = shown.trim().parse::<Token>().ok()?.hash();
+
         let known = tokio::fs::read(&self.tokens).await;
         let known =
             known.inspect_err(|error| tracing::error!(name: "the_tokens_can_t_be_read", %error, "cannot read the RPC token file")).ok()?;
         let known = wmall_runtime::text::decode(&known)?;
+
         let (name, role) = known
             .lines()
             .find_map(|line| TokenRole::in_line(line, &hash))?;

@@ -11,15 +11,15 @@ use wmall_runtime::view::{LsmStore, OnDisk};
 use wmall_runtime::volume::free_bytes;
 
 const DIRECTORY: &str = "audit";
-/// Precedes each key, to keep it apart from the database's own keys.
+/// Prefix that separates the copied keys from the database's own keys.
 const PREFIX: &[u8] = b"s";
-/// What an entry takes in memory besides its value.
+/// Memory overhead of one entry in bytes, excluding its value.
 const ENTRY_BYTES: usize = 96;
 const WRITE_BYTES: usize = 32 << 20;
-/// Limit on a table that an invariant reads at once.
+/// Maximum bytes that an invariant check may load in one range read.
 const MAX_READ_BYTES: usize = 256 << 20;
 const PAGE: usize = 256;
-/// The copy stops before it would prevent a snapshot.
+/// Free disk space below which copying fails, so that enough remains for a snapshot.
 const MIN_FREE_BYTES: u64 = crate::storage::snapshots::RESERVED + (1 << 30);
 
 fn failed(why: impl std::fmt::Display) -> StateError {
@@ -36,15 +36,16 @@ impl Drop for Scratch {
 }
 
 pub(super) struct AuditCopy {
-    /// Closed before the directory is deleted.
+    /// Declared before `_directory`, so that the database is closed before its directory is
+    /// deleted.
     store: LsmStore,
     _directory: Scratch,
-    /// The first failure to read, which must not be taken for a broken invariant.
+    /// The first read error. It is recorded so that it is not reported as a broken invariant.
     pub(super) failure: OnceCell<StateError>,
 }
 
 impl AuditCopy {
-    /// Deletes the copy of an audit that a crash has interrupted.
+    /// Deletes the copy left behind by a crash during an audit.
     pub(super) fn remove_stale(data_dir: &Path) {
         drop(Scratch(data_dir.join(DIRECTORY)));
     }

@@ -1,4 +1,4 @@
-//! Reports on the ledger's state: late work for health, and invariants for audits.
+//! Reports on the ledger's state: overdue work for health checks, and broken invariants for audits.
 
 use std::sync::Arc;
 
@@ -12,14 +12,17 @@ use super::audit_copy::AuditCopy;
 use super::{error, unreadable};
 use crate::storage::ledger::Ledger;
 
+/// Reports overdue work, and the scheduled actions that failed in the last day.
 pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
     let state = ledger.view();
     let block_ms = state.head.time.0;
     let now_ms = block_ms.max(wmall_runtime::clock::now_ms());
+
     let mut failed = Reader(&state)
         .get(&FAILED_ACTIONS, &())?
         .unwrap_or_default();
     failed.retain(|action| now_ms < action.time.0 + DAY_MS);
+
     let mut view = BacklogView::default();
     view.lag_ms = Reader(&state)
         .wake_at()?
@@ -37,7 +40,8 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
     Ok(view)
 }
 
-/// Works on a copy, so that blocks execute meanwhile.
+/// Audits the final state, and returns a broken invariant if there is one. The audit reads a copy,
+/// so that blocks keep executing. Only one audit runs at a time.
 pub(super) async fn broken_invariant(ledger: Arc<Ledger>) -> RpcResult<Option<String>> {
     static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let turn = TURN.try_lock().map_err(|_| {

@@ -29,7 +29,8 @@ use crate::mempool::Source;
 use crate::storage::state::LedgerState;
 use crate::storage::view::NextRules;
 
-/// A waiting search holds a turn that other queries need.
+/// How long a search may wait for the product index. A waiting search holds a permit that other
+/// queries need.
 const SEARCH_WAIT: Duration = Duration::from_secs(1);
 const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -63,18 +64,20 @@ impl Api {
             .mempool
             .find(&TransactionId(id.0))
             .ok_or_else(missing)?;
+
         if let Some(place) = place.filter(|_| view.stage == Stage::Final) {
             view.proof = Some(self.prove(place).await.map_err(unreadable)?);
         }
         Ok((view, place))
     }
 
-    /// Whether a receipt's block can be read yet. The mempool learns of a block a moment earlier.
+    /// Whether a receipt's block can be read yet. The mempool learns of a block just before it
+    /// becomes readable.
     pub(super) fn is_readable(&self, place: &ReceiptPosition) -> bool {
         place.height <= self.node.ledger.heights().executed
     }
 
-    /// Returns an error whose `data` has the state of a transaction.
+    /// Returns an error whose `data` field contains the transaction's state.
     async fn error_about(&self, id: Hex, code: ApiCode, why: String) -> ErrorObjectOwned {
         let data = self
             .lookup(id)
@@ -102,6 +105,7 @@ impl ChainApiServer for Api {
                 format!("a call can submit {MAX_PER_CALL} transactions at most"),
             ));
         }
+
         let source = asked.get::<Source>().cloned().unwrap_or_default();
         let transactions = transactions.into_iter().map(|bytes| bytes.0).collect();
 
@@ -111,6 +115,7 @@ impl ChainApiServer for Api {
 
     async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
         self.check_state().map_err(unreadable)?;
+
         let id = TransactionId(id.0);
         let limit = Duration::from_millis(timeout_ms).min(MAX_WAIT_TIMEOUT);
         let mut heights = self.node.ledger.subscribe();
@@ -131,6 +136,7 @@ impl ChainApiServer for Api {
                 }
             }
         };
+
         match tokio::time::timeout(limit, reached).await {
             Ok(Some(_)) => Ok(self.stage_of(Hex(id.0)).await?.0),
             Ok(None) => Err(error(
@@ -156,6 +162,7 @@ impl ChainApiServer for Api {
         let Some(place) = place.filter(|place| self.is_readable(place)) else {
             return Ok(view);
         };
+
         let (transaction, decoded) = self.decode(place).await?;
         Ok(TransactionView {
             transaction,
@@ -165,7 +172,8 @@ impl ChainApiServer for Api {
     }
 
     async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
-        // A transaction only moves on from pending, so this order cannot miss one.
+        // Read the state before looking for the receipt, so that a transaction that executes
+        // between the two reads is not missed.
         let state = self.lookup(id).await?.state;
         let (code, why) = match self.node.mempool.find(&TransactionId(id.0)) {
             Some((_, Some(place))) if self.is_readable(&place) => {
@@ -179,6 +187,7 @@ impl ChainApiServer for Api {
                 "is unknown to this validator, was dropped or has expired",
             ),
         };
+
         Err(ErrorObjectOwned::owned(
             code as i32,
             format!("transaction {id} {why}"),
@@ -200,6 +209,7 @@ impl ChainApiServer for Api {
     async fn order_proof(&self, id: Hex) -> RpcResult<Bytes> {
         let prove = move |this: Self| this.prove_order(&TransactionId(id.0)).map_err(unreadable);
         let found = self.run_blocking(prove).await?;
+
         let Some(proof) = found else {
             let why = format!(
                 "this validator has no order proof for transaction {id}; one exists only while the \
@@ -280,6 +290,7 @@ impl ChainApiServer for Api {
                     );
                     return Err(error(ApiCode::OutOfBounds, why));
                 }
+
                 state.prove(&id).map(|proof| encode(&proof)).map_err(unreadable)
             })
         })
@@ -361,6 +372,7 @@ impl ChainApiServer for Api {
 
     async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
         self.check_state().map_err(unreadable)?;
+
         if module == "mall"
             && let Ok(mall::Query::Search(search)) = serde::Deserialize::deserialize(&query)
         {
@@ -373,6 +385,7 @@ impl ChainApiServer for Api {
             let mut index = tokio::time::timeout(SEARCH_WAIT, self.products.clone().lock_owned())
                 .await
                 .map_err(busy)?;
+
             let find = move |this: Self| {
                 Ok(json!(
                     index
@@ -397,6 +410,7 @@ impl ChainApiServer for Api {
 
     async fn module_parameters(&self) -> RpcResult<Vec<ModuleParameterView>> {
         self.check_state().map_err(unreadable)?;
+
         let all = self.node.ledger.state().with_next_rules(|state| {
             let (protocol, _) = Reader(state).protocol()?;
             let in_force = Modules
@@ -424,6 +438,7 @@ impl ChainApiServer for Api {
             Some(epoch) => state.end_of(Epoch(epoch)).map_err(unreadable)?,
             None => state.stable().map(encode),
         };
+
         found.map(Bytes).ok_or_else(|| {
             error(
                 ApiCode::NotFound,
@@ -453,6 +468,7 @@ impl ChainApiServer for Api {
         let (seats, parameters) = reader
             .in_epoch(state.next_block_epoch())
             .map_err(unreadable)?;
+
         let mut shown = Vec::new();
         for (seat, key) in (0..).zip(&seats.keys) {
             let connected = *key == self.key || connected.contains(key);
@@ -466,6 +482,7 @@ impl ChainApiServer for Api {
                 skipped,
             });
         }
+
         let config = parameters.config();
         let ends_at = seats
             .next
@@ -534,6 +551,7 @@ impl ChainApiServer for Api {
                     "the validator is starting or shutting down",
                 )
             })?;
+
             let ProcessReport {
                 settings,
                 metrics,
@@ -555,6 +573,7 @@ impl ChainApiServer for Api {
         value: String,
     ) -> RpcResult<()> {
         check_operator(asked)?;
+
         let by = asked
             .get::<Source>()
             .and_then(|source| source.0.as_deref())

@@ -29,7 +29,7 @@ use super::{MAX_PER_CALL, error};
 pub(super) const MAX_REQUEST: usize = 10 << 20;
 const MAX_RESPONSE: usize = 64 << 20;
 const SUBSCRIPTIONS: u32 = 16;
-/// A batch starts no further call after this time.
+/// Time limit of a batch. Calls that have not started by then are rejected.
 const BATCH_TIME: Duration = Duration::from_secs(30);
 /// Maximum length of a request's id in bytes.
 const MAX_ID: usize = 1024;
@@ -67,11 +67,12 @@ struct Envelope<'a> {
     params: Option<&'a RawValue>,
 }
 
+/// Deserialises a field that is present as `Some`, even if its value is null.
 fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>, D::Error> {
     Deserialize::deserialize(from).map(Some)
 }
 
-/// Gives a response the caller's id.
+/// Replaces a response's null id with the request's id.
 fn with_id(response: &RawValue, id: &str) -> String {
     let rest = response.get().strip_prefix(NULL_HEAD);
     rest.map_or_else(
@@ -91,6 +92,7 @@ fn check_names(method: &str, parameters: Option<&RawValue>) -> Result<(), ErrorO
     let Some((named, known)) = named.zip(PARAMETERS.get(method)) else {
         return Ok(());
     };
+
     let is_known = |name: &String| {
         known
             .iter()
@@ -136,14 +138,15 @@ impl Dispatcher {
         }
     }
 
-    /// Charges a response that is about to be sent.
+    /// Charges a response to the client's budget for unread responses, and returns it for sending.
     pub(super) fn charged(&self, text: String) -> String {
         self.unread.charge(text.len());
         text
     }
 
-    /// Returns the response to a message, or `None` if it has only notifications. A transport that can carry
-    /// subscriptions passes `stream`, which receives the new one.
+    /// Returns the response to a message, or `None` if it has only notifications. A transport that
+    /// supports subscriptions passes `stream`, which is set to the notifications of a subscription
+    /// that the message starts.
     pub(super) async fn handle(
         &self,
         message: &[u8],
@@ -157,6 +160,7 @@ impl Dispatcher {
                 "too many calls are in progress; retry when some have completed",
             )
         });
+
         let Ok(message) = serde_json::from_slice::<&RawValue>(message) else {
             return Some(self.charged(failure("null", ErrorCode::ParseError)));
         };
@@ -164,6 +168,7 @@ impl Dispatcher {
             let reply = self.reply(message, caller, (busy, stream)).await?;
             return Some(self.charged(reply.text));
         };
+
         if !(1..=MAX_PER_CALL).contains(&batch.len()) {
             let why = if batch.is_empty() {
                 ErrorCode::InvalidRequest.into()
@@ -172,6 +177,7 @@ impl Dispatcher {
             };
             return Some(self.charged(failure("null", why)));
         }
+
         let mut replies = Vec::<Reply>::new();
         let started = Instant::now();
         for call in batch {
@@ -188,6 +194,7 @@ impl Dispatcher {
                     .await,
             );
         }
+
         let texts: Vec<&str> = replies.iter().map(|reply| reply.text.as_str()).collect();
         (!texts.is_empty()).then(|| self.charged(format!("[{}]", texts.join(","))))
     }
@@ -203,6 +210,8 @@ impl Dispatcher {
             text: failure(id, why),
             _memory: None,
         };
+
+        // An id must be a string, a number or null.
         let is_id =
             |id: &RawValue| id.get().len() <= MAX_ID && !id.get().starts_with(['[', '{', 't', 'f']);
         let envelope = serde_json::from_str::<Envelope>(call.get()).ok();
@@ -222,12 +231,14 @@ impl Dispatcher {
                 ErrorCode::InvalidRequest.into(),
             ));
         };
+
         let (method, account) = method
             .split_once('@')
             .map_or((&*method, None), |(name, account)| (name, Some(account)));
         if let Err(why) = rejection.map_or_else(|| check_names(method, params), Err) {
             return Some(failed(id?, why));
         }
+
         let call = async {
             let mut caller = caller.clone();
             if let Some(account) = account {
@@ -244,6 +255,7 @@ impl Dispatcher {
             )
             .await
         };
+
         Some(match self.pace.run(method, call).await {
             Ok((response, memory)) => Reply {
                 text: with_id(response.as_json(), id?),
@@ -263,7 +275,7 @@ impl Dispatcher {
         // Each connection has its own methods, so one connection id serves all.
         let id = Id::Null;
         let conn_id = ConnectionId(0);
-        // A caller with a restricted role brings its own.
+        // A caller with a restricted role has its own method table in its extensions.
         let methods = caller.get::<Methods>().unwrap_or(&self.methods).clone();
         match (methods.method(method), stream) {
             (None, _) => MethodResponse::error(id, ErrorCode::MethodNotFound),
@@ -285,6 +297,7 @@ impl Dispatcher {
                 let Some(subscription_permit) = self.subscriptions.acquire() else {
                     return MethodResponse::error(id, reject_too_many_subscriptions(SUBSCRIPTIONS));
                 };
+
                 let (sink, mut notifications) = mpsc::channel(1);
                 let state = SubscriptionState {
                     conn_id,

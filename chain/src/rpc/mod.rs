@@ -143,6 +143,7 @@ impl Api {
             submissions::Submissions::new(handles.mempool.clone(), handles.workers.clone());
         let node = Arc::new(handles);
         let stalled_since = Arc::default();
+
         Self {
             name,
             key: key.public(),
@@ -198,6 +199,7 @@ impl Api {
         self.node.index.clone().ok_or_else(none)
     }
 
+    /// Returns the encoded proof that the receipt at `place` is final.
     async fn prove(&self, place: ReceiptPosition) -> Result<Bytes, StateError> {
         let missing = || {
             StateError(format!(
@@ -205,6 +207,7 @@ impl Api {
                 place.height
             ))
         };
+
         let stable = self
             .node
             .ledger
@@ -218,6 +221,7 @@ impl Api {
             .read_block(Sequence(place.height))
             .await?
             .ok_or_else(missing)?;
+
         let hashes: Vec<_> = block
             .receipts
             .iter()
@@ -229,6 +233,7 @@ impl Api {
             .ledger
             .blocks
             .prove(place.height, stable.checkpoint.sequence)?;
+
         let StoredBlock {
             header,
             mut receipts,
@@ -247,7 +252,8 @@ impl Api {
         Ok(Bytes(encode(&proof)))
     }
 
-    /// Returns an executed transaction, if the receipt at `place` has one, and both as JSON.
+    /// Returns the encoded transaction of the receipt at `place`, if it has one, and a JSON view of
+    /// the transaction and the receipt.
     async fn decode(&self, place: ReceiptPosition) -> RpcResult<(Option<Bytes>, DecodedView)> {
         let missing = move || {
             StateError(format!(
@@ -261,6 +267,7 @@ impl Api {
             .read_block(Sequence(place.height))
             .await
             .and_then(|block| block.ok_or_else(missing));
+
         let decode = move || {
             let block = block?;
             let at = place.index as usize;
@@ -291,6 +298,7 @@ impl Api {
         let Some(block) = self.node.ledger.blocks.read(Sequence(place.height))? else {
             return Ok(None);
         };
+
         let has_it = |payload: &[u8]| {
             let all = wmall_ledger::split_batch(payload).unwrap_or_default();
             all.iter()
@@ -300,6 +308,7 @@ impl Api {
             .batches
             .into_iter()
             .find(|batch| has_it(&batch.payload));
+
         let proof = batch.map(|StoredBatch { origin, payload }| OrderedTransaction {
             block: committed,
             origin,
@@ -319,6 +328,7 @@ impl Api {
         let Some(block) = self.node.reader.read_block(Sequence(height)).await? else {
             return Ok(None);
         };
+
         let path = self
             .node
             .ledger
@@ -334,6 +344,7 @@ impl Api {
     fn run_simulation(&self, transaction: &[u8]) -> RpcResult<Simulated> {
         let checked = Transaction::check(transaction, &self.node.ledger.chain, &AnySignature);
         let transaction = checked.map_err(rejected)?;
+
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.view();
         // On a quiet chain the last block is old, and the next one gets the current time.
@@ -343,6 +354,7 @@ impl Api {
             .plus(1)
             .max(wmall_rbft::Time(wmall_runtime::clock::now_ms()));
         let place = (state.head.sequence.next(), time);
+
         let run = |state: &dyn wmall_ledger::State| {
             let mut simulated = simulate(&Modules, state, &transaction, place)?;
             let unknown =
@@ -372,12 +384,14 @@ impl Api {
         let Simulated {
             outcome, reason, ..
         } = simulated;
+
         let (fee, code) = match outcome {
             Ok(receipt) => (receipt.fee, receipt.code),
             Err(Skipped::CannotPay { fee }) => (fee, FEE_TOO_LOW),
             Err(Skipped::NotPermitted) => (0, wmall_ledger::Fault::NotPermitted as u16),
             Err(why) => return Err(rejected(why)),
         };
+
         let simulation = SimulationView {
             fee,
             fee_text: Some(fee.to_string()),
@@ -393,6 +407,7 @@ impl Api {
         if let Some(fork) = self.node.ledger.fork() {
             return Err(StateError(format!("the chain has forked: {fork}")));
         }
+
         let why =
             "this validator's state has diverged from the other validators; use another validator";
         if self.node.consensus.is_diverged(&self.node.ledger) {
@@ -408,6 +423,7 @@ impl Api {
         let Some(block) = self.node.reader.read_block(Sequence(height)).await? else {
             return Ok(None);
         };
+
         Ok(Some(BlockView {
             height,
             hash: block.header.hash().into(),
@@ -432,7 +448,8 @@ impl Api {
         self.run_query(false, work).await
     }
 
-    /// Like [`Self::run_blocking`]. Work that `is_slow` has threads of its own, so that it delays no other call.
+    /// Like [`Self::run_blocking`], but if `is_slow` is set, uses a separate thread pool so that
+    /// the work does not delay ordinary calls.
     async fn run_query<T: Send + 'static>(
         &self,
         is_slow: bool,
@@ -485,6 +502,7 @@ impl Api {
                 .and_then(|account| account.nonce(lane))
                 .unwrap_or(0)
         };
+
         let mut shown = Vec::new();
         let mut found = state.holdings(id, after, HOLDINGS + 1)?;
         let next = found
@@ -492,6 +510,7 @@ impl Api {
             .and(found.get(HOLDINGS - 1))
             .map(|last| last.asset.0);
         found.truncate(HOLDINGS);
+
         for holding in found {
             let asset = Reader(&*state).asset(holding.asset)?;
             let (name, decimals) = asset
@@ -513,6 +532,7 @@ impl Api {
             });
         }
         shown.sort_by_key(|holding| holding.asset);
+
         Ok(AccountView {
             id: (*id).into(),
             nonces: (0..MAX_LANES as u8).map(nonce).collect(),

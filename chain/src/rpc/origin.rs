@@ -9,6 +9,7 @@ pub(super) enum Origin {
     Program,
     /// A page that `rpc.allowed_origins` lists.
     Allowed,
+    /// Any other web page.
     Foreign,
 }
 
@@ -24,6 +25,7 @@ impl Origin {
         let Some(origin) = origin else {
             return Self::Program;
         };
+
         let is_own = origin
             .split_once("://")
             .is_some_and(|(_, own)| own.eq_ignore_ascii_case(host));

@@ -91,7 +91,8 @@ impl Pace {
         *busy_until - Duration::from_secs(1) * BURST / RATE
     }
 
-    /// Takes the memory for a message of `bytes` bytes while its calls are in progress, if there is enough.
+    /// Reserves memory for a message of `bytes` bytes until the permits are dropped. Returns `None`
+    /// if a budget is exhausted.
     pub(super) fn admit(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
         let take = |budget: &Arc<Semaphore>| {
             budget
@@ -102,7 +103,8 @@ impl Pace {
         Some([take(&self.own)?, take(&self.all.0)?])
     }
 
-    /// Runs one call within the limits. Returns its response with the memory that it takes, or why it is rejected.
+    /// Runs one call within the limits. Returns the response with its memory reservation, or the
+    /// reason for rejecting the call.
     pub(super) async fn run(
         &self,
         method: &str,
@@ -116,11 +118,13 @@ impl Pace {
             ..
         } = self;
         let came = std::time::Instant::now();
+
         let limited = async {
             let begin = self.book(Instant::now());
             if begin > Instant::now() {
                 tokio::time::sleep_until(begin).await;
             }
+
             let is_large = LARGE.contains(&method);
             let is_submit = method == SUBMIT;
             let _building = if is_large {
@@ -134,8 +138,10 @@ impl Pace {
                 None
             };
             if is_large || is_submit {
+                // Reject the call before it does any work if not even a short response would fit.
                 unread.reserve(SHORT).ok_or(OVER_BUDGET)?;
             }
+
             let response = share.cover(call).await;
             let length = response.as_json().get().len();
             let may_reject = !is_submit && length > SHORT;
@@ -146,6 +152,7 @@ impl Pace {
                     .transpose()?,
             ))
         };
+
         let outcome = limited.await;
         calls.record(
             method,
@@ -174,12 +181,15 @@ mod tests {
             Arc::new(calls),
             Budget::new().connection(),
         );
+
         let now = Instant::now();
         assert!((0..BURST).all(|_| pace.book(now) <= now));
+
         for _ in 1..RATE / 10 {
             pace.book(now);
         }
         assert_eq!(pace.book(now) - now, Duration::from_millis(100));
+
         let later = now + Duration::from_secs(5);
         assert!(pace.book(later) <= later);
     }

@@ -26,10 +26,12 @@ use wmall_rbft::Sequence;
 use super::{Api, error, rejected, unreadable};
 use crate::index::transactions;
 
+/// The RPC API as seen by one caller with a restricted role.
 pub(super) struct Restricted {
     api: Api,
     viewer: Viewer,
-    /// Whether the caller has a visitor's token, which may send only what a session of a credential sends.
+    /// Whether the caller has a visitor's token, which may submit only the actions of a credential
+    /// session.
     is_visitor: bool,
 }
 
@@ -44,8 +46,8 @@ fn require(is_allowed: bool) -> RpcResult<()> {
     is_allowed.then_some(()).ok_or_else(denied)
 }
 
-/// Returns the methods for a call `METHOD@ACCOUNT`, by which an auditor's token relays a call with the rights of a staff
-/// token of that account. Without an account, the call has a visitor's rights.
+/// Returns the method table for a `METHOD@ACCOUNT` call. An auditor's token uses this form to relay
+/// a call with the rights of the account's staff token. An empty account gives a visitor's rights.
 pub(super) async fn on_behalf(caller: &Extensions, account: &str) -> RpcResult<jsonrpsee::Methods> {
     let api = caller.get::<Api>().ok_or_else(denied)?.clone();
     let role = if account.is_empty() {
@@ -56,7 +58,8 @@ pub(super) async fn on_behalf(caller: &Extensions, account: &str) -> RpcResult<j
     Ok(Restricted::new(api, role, None).await?.into_rpc().into())
 }
 
-/// Returns the account that a session's proof opens. A key that its account has replaced opens nothing.
+/// Returns the account that a session proof authenticates, or `None` if the proof is invalid or the
+/// account has replaced the key.
 fn session_account(api: &Api, proof: &str) -> RpcResult<Option<AccountId>> {
     let Some(key) = verify_session(proof, api.node.ledger.chain.0.into()) else {
         return Ok(None);
@@ -71,8 +74,9 @@ fn session_account(api: &Api, proof: &str) -> RpcResult<Option<AccountId>> {
 }
 
 impl Restricted {
-    /// Looks up the offices of the token's account. They hold for one request, or for the life of a WebSocket.
-    /// A visitor that proves a session's key sees that session's account.
+    /// Determines the caller's rights from the offices that the token's account holds. The rights
+    /// are fixed for one request, or for the life of a WebSocket. A visitor with a valid session
+    /// proof may see that session's account.
     pub(super) async fn new(api: Api, role: TokenRole, session: Option<&str>) -> RpcResult<Self> {
         let (TokenRole::Holder(account) | TokenRole::Staff(account)) = role else {
             let accounts = match session.map(str::to_owned) {
@@ -100,6 +104,7 @@ impl Restricted {
         } else {
             Offices::default()
         };
+
         Ok(Self {
             api,
             viewer: Viewer {
@@ -116,7 +121,8 @@ impl Restricted {
         require(AccountId(id) == council() || self.viewer.may_see(Audience::Account(AccountId(id))))
     }
 
-    /// Signatures are not verified in a simulation, so it would reveal the balances of any sender or fee payer.
+    /// Requires the right to simulate a transaction. Simulation verifies no signatures, so without
+    /// this check it would reveal the balances of any sender or fee payer.
     async fn check_draft(&self, transaction: &Bytes) -> RpcResult<()> {
         let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
         let is_own = |id: AccountId| {
@@ -127,12 +133,14 @@ impl Restricted {
         if sends && pays {
             return Ok(());
         }
+
         let own = *self.viewer.accounts.first().ok_or_else(denied)?;
         let check = move |api: Api| {
             let state = api.node.ledger.state();
             let state = Reader(&*state);
             let may = || -> Result<bool, wmall_ledger::StateError> {
-                // After the handover, members and seats draft measures. Without fees, a sponsor's balance cannot show.
+                // After the handover, members and validators may simulate the council's measures.
+                // On a chain without fees, a simulation cannot reveal the fee payer's balance.
                 let proposes = unsigned.sender == council()
                     && state.get(&HANDED_OVER, &())?.is_some()
                     && (state.get(&MEMBERS, &own)?.is_some()
@@ -144,7 +152,7 @@ impl Restricted {
         self.api.run_blocking(check).await
     }
 
-    /// Requires an enrolment, payment or vote of the caller's session.
+    /// Requires the transaction to be an enrolment, payment or vote sent by the caller's session.
     fn check_session_action(&self, transaction: &Bytes) -> RpcResult<()> {
         let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
         require(
@@ -171,6 +179,7 @@ impl Restricted {
             .find(&TransactionId(id.0))
             .and_then(|(_, place)| place)
             .ok_or_else(denied)?;
+
         let mut heights = self.api.node.ledger.subscribe();
         drop(heights.wait_for(|_| self.api.is_readable(&place)).await);
         let block = self
@@ -181,6 +190,7 @@ impl Restricted {
             .await
             .map_err(unreadable)?;
         let block = block.ok_or_else(denied)?;
+
         let viewer = self.viewer.clone();
         let at = place.index as usize;
         let check = move |_| {
@@ -195,6 +205,8 @@ impl Restricted {
         self.api.run_blocking(check).await
     }
 
+    /// Returns the view, or an error if the transaction is executed and the caller may not see all
+    /// of it.
     async fn checked(&self, view: TransactionView) -> RpcResult<TransactionView> {
         if view.height.is_some() {
             self.check_transaction(view.id).await?;
@@ -202,7 +214,8 @@ impl Restricted {
         Ok(view)
     }
 
-    /// Returns the caller's part of a receipt, unless it may see the whole transaction.
+    /// Returns the part of a receipt that the caller may see, or `None` if the caller may see the
+    /// whole transaction.
     fn part_of(&self, transaction: Option<&Bytes>, receipt: Option<&Bytes>) -> Option<Receipt> {
         let transaction: Option<Transaction> = transaction.and_then(|bytes| decode(&bytes.0).ok());
         let nothing = Receipt {
@@ -214,6 +227,7 @@ impl Restricted {
         let receipt = receipt
             .and_then(|bytes| decode(&bytes.0).ok())
             .unwrap_or(nothing);
+
         let sight = self.viewer.sight(
             transaction.as_ref().map(|found| &found.unsigned),
             Some(&receipt),
@@ -225,6 +239,7 @@ impl Restricted {
         let Some(part) = self.part_of(Some(&entry.transaction), entry.receipt.as_ref()) else {
             return entry;
         };
+
         let receipt = Some(Bytes(encode(&part)));
         let decoded = Some(DecodedView::new(None, &part));
         EntryView {
@@ -274,14 +289,14 @@ impl ChainApiServer for Restricted {
     }
 
     async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
-        // The reason for a drop can have the sender's nonce or fee.
+        // The reason for dropping a transaction can reveal the sender's nonce or fee.
         Ok(LookupView {
             reason: None,
             ..self.api.lookup(id).await?
         })
     }
 
-    /// The proof has the whole batch.
+    /// Always denied, because the proof contains the whole batch.
     async fn order_proof(&self, _: Hex) -> RpcResult<Bytes> {
         Err(denied())
     }
@@ -358,7 +373,7 @@ impl ChainApiServer for Restricted {
     }
 
     async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
-        // An invalid query goes on, to get its error.
+        // An invalid query is passed on, so that the caller gets its error message.
         require(
             audience_of_query(&module, &query).is_none_or(|audience| self.viewer.may_see(audience)),
         )?;
@@ -419,10 +434,12 @@ impl ChainApiServer for Restricted {
             _ => Ok(Audience::Auditors),
         };
         require(self.viewer.may_see(self.api.run_blocking(audience).await?))?;
+
         let mut page = self.api.activity(of, filter, limit).await?;
         for entry in &mut page.entries {
             if let Some(mut part) = self.part_of(entry.transaction.as_ref(), Some(&entry.receipt)) {
-                // A merchant sees who has sold its points, also as a part of a payment elsewhere.
+                // A merchant may see who sold its points, even if the sale was part of a payment to
+                // someone else.
                 let converted = |event| match event {
                     LedgerEvent::Burn { asset, .. } => Some(asset),
                     _ => crate::index::feeds::basket_move(&event),
@@ -437,10 +454,12 @@ impl ChainApiServer for Restricted {
                             .is_some_and(|asset| of == Feed::Supply(asset.0))
                 });
                 part.events.extend(sales);
+
                 entry.transaction = None;
                 entry.receipt = Bytes(encode(&part));
             }
         }
+
         Ok(page)
     }
 
@@ -474,6 +493,7 @@ impl ChainApiServer for Restricted {
             pending.reject(why).await;
             return Ok(());
         }
+
         self.api
             .stream_history(pending, (of, from), |entry| self.redact(entry))
             .await

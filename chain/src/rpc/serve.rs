@@ -41,8 +41,9 @@ use crate::mempool::Source;
 
 pub(crate) const CONNECTIONS: usize = 256;
 const HANDSHAKE: Duration = Duration::from_secs(5);
-/// Lifetime of a plain HTTP connection. Responses in its second half ask the client to close it, so a busy client
-/// never meets a closed connection. A call in progress at the end gets the same time again.
+/// Lifetime of a plain HTTP connection. Responses in the second half of the lifetime ask the client
+/// to close the connection, so a busy client never sends on a closed one. A call in progress at the
+/// end has one more lifetime to finish.
 const HTTP: Duration = Duration::from_secs(120);
 /// How long a rejected client has to read the error before its connection is closed.
 const REFUSED: Duration = Duration::from_secs(1);
@@ -75,8 +76,10 @@ pub(crate) async fn serve(
         .map(Access::load)
         .transpose()
         .map_err(RunError::Access)?;
+
     let bound = TcpListener::bind(address).await.and_then(|listener| {
-        // Without ICMP, TCP does not learn a tunnel's MTU. These segments fit the smallest one, 1280, also with IPv6.
+        // Without ICMP, TCP cannot discover a tunnel's MTU. This segment size fits the minimum MTU
+        // of 1280 bytes, even over IPv6.
         if !address.ip().is_loopback() {
             socket2::SockRef::from(&listener).set_tcp_mss(1220)?;
         }
@@ -98,6 +101,7 @@ pub(crate) async fn serve(
         room: RequestBudget::new(),
         calls,
     };
+
     wmall_tasks::spawn(async move { endpoint.shutdown.or(accept(&listener, &endpoint)).await });
     Ok(())
 }
@@ -117,6 +121,7 @@ async fn accept(listener: &TcpListener, endpoint: &Endpoint) {
                 continue;
             }
         };
+
         let endpoint = endpoint.clone();
         wmall_tasks::spawn(async move {
             endpoint.welcome(stream, place).await;
@@ -128,6 +133,7 @@ impl Endpoint {
     async fn welcome(self, stream: TcpStream, place: OwnedSemaphorePermit) {
         // A failure only makes short responses slower.
         let _ = stream.set_nodelay(true);
+
         let Some(access) = self.access.clone() else {
             return self.answer(stream, place).await;
         };
@@ -152,6 +158,7 @@ impl Endpoint {
             stream,
             unread: unread.clone(),
         };
+
         let methods: Methods = Api {
             unread: Some(unread.clone()),
             ..self.api.clone()
@@ -160,6 +167,7 @@ impl Endpoint {
         .into();
         let pace = Pace::new(&self.room, self.calls.clone(), unread.clone());
         let dispatcher = Arc::new(Dispatcher::new(methods, pace, unread.clone()));
+
         let shutdown = self.shutdown.clone();
         let connection = Arc::new(Connection {
             endpoint: self,
@@ -169,12 +177,14 @@ impl Endpoint {
             refusal: Notify::new(),
             _place: place,
         });
+
         let own = connection.clone();
         let service = tower::service_fn(move |request| own.clone().respond(request));
         let expired = async move { drop(tokio::time::timeout(HTTP, shutdown.requested()).await) };
         // Errors can be ignored: they close the connection, which the client notices.
         let mut serving =
             wmall_tasks::spawn(serve_with_graceful_shutdown(stream, service, expired));
+
         tokio::select! {
             _ = &mut serving => {}
             () = tokio::time::sleep(2 * HTTP) => {}
@@ -184,7 +194,7 @@ impl Endpoint {
     }
 }
 
-/// One connection, or the WebSocket that it has become.
+/// One HTTP connection, which may be upgraded to a WebSocket.
 struct Connection {
     endpoint: Endpoint,
     dispatcher: Arc<Dispatcher>,
@@ -223,6 +233,7 @@ impl Connection {
             .get(header::ORIGIN)
             .filter(|_| origin == Origin::Allowed)
             .cloned();
+
         let mut response = if page.is_some() && request.method() == Method::OPTIONS {
             no_content()
         } else {
@@ -244,6 +255,7 @@ impl Connection {
                 }
             }
         };
+
         let headers = response.headers_mut();
         if let Some(page) = page {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, page);
@@ -255,10 +267,12 @@ impl Connection {
         if self.opened.elapsed() > HTTP / 2 {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
+
         Ok(response)
     }
 
-    /// Authenticates a request, and returns what the methods need to know of its caller.
+    /// Authenticates a request, and returns the extensions that carry the caller's identity and
+    /// rights.
     async fn caller(
         &self,
         origin: Origin,
@@ -271,6 +285,7 @@ impl Connection {
                 "requests from web pages are allowed only for `rpc.allowed_origins`",
             ));
         }
+
         let admitted = match &self.endpoint.access {
             Some(access) => access.admit(authorization.map(str::as_bytes)).await,
             // Without tokens, all programs are local and can get the same information by other means.
@@ -279,11 +294,13 @@ impl Connection {
         };
         let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
         let (source, role) = admitted.ok_or((StatusCode::UNAUTHORIZED, why))?;
+
         let mut caller = Extensions::new();
         if let Some(token) = &source.0 {
             self.unread.set_token(token.clone());
         }
         caller.insert(source);
+
         let api = Api {
             unread: Some(self.unread.clone()),
             ..self.endpoint.api.clone()
@@ -308,6 +325,7 @@ impl Connection {
                 ));
             }
         }
+
         Ok(caller)
     }
 
@@ -318,6 +336,7 @@ impl Connection {
         if !content_type_is_json(&request) {
             return response::unsupported_content_type();
         }
+
         let (head, body) = request.into_parts();
         let text = match read_body(&head.headers, body, MAX_REQUEST as u32).await {
             Ok((message, _)) => self.dispatcher.handle(&message, caller, None).await,
@@ -342,6 +361,7 @@ impl Connection {
                 );
             }
         };
+
         // The task keeps the connection's slot.
         wmall_tasks::spawn(async move {
             if let Ok(upgraded) = hyper::upgrade::on(request).await {

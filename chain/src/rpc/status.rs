@@ -41,6 +41,7 @@ impl Api {
             oldest_level,
             newest_level,
         } = Release::own();
+
         StatusView {
             name: self.name.clone(),
             chain: self.node.ledger.chain.0.into(),
@@ -121,7 +122,8 @@ impl Api {
         (underbacked.collect(), overdue.collect())
     }
 
-    /// Returns the offenders that keep a seat, and whether the storage rewards lack their reports.
+    /// Returns the recorded offenders that are still validators, and whether reports for the
+    /// storage rewards are missing.
     fn open_duties(&self) -> (Vec<Hex>, bool) {
         let state = self.node.ledger.state();
         let state = Reader(&*state);

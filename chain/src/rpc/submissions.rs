@@ -13,12 +13,14 @@ use wmall_chain_api::Submitted;
 use crate::mempool::{Mempool, Source};
 use crate::workers::{PROCESSORS, Workers};
 
-/// A larger call would delay its group, and runs alone within its connection's share of the workers.
+/// Limits on a call that joins a group, in transactions and in bytes. A larger call would delay its
+/// group, so it runs alone within its connection's share of the workers.
 const MAX_COMBINED: usize = 8;
 const MAX_COMBINED_BYTES: usize = 4 << 10;
 /// Maximum number of calls in a group.
 const GROUP_CALLS: usize = 64;
-/// A longer wait starts a further worker, because the others may be waiting for the disk.
+/// Queueing time after which another worker is started, because the running workers may be blocked
+/// on the disk.
 const MAX_WAIT: Duration = Duration::from_millis(20);
 
 struct Call {
@@ -31,6 +33,7 @@ struct Call {
 #[derive(Default)]
 struct Queue {
     calls: VecDeque<Call>,
+    /// Number of running `drain` tasks.
     workers: usize,
 }
 
@@ -104,6 +107,7 @@ impl Submissions {
         }
     }
 
+    /// Admits groups until the queue is empty, or until the other workers can keep up with it.
     async fn drain(self: Arc<Self>) {
         loop {
             let this = self.clone();

@@ -32,6 +32,7 @@ impl Api {
         let result = serde_json::value::to_raw_value(item)?;
         let id = serde_json::to_string(&sink.subscription_id())?;
         let length = ENVELOPE.len() + sink.method_name().len() + id.len() + result.get().len();
+
         let sent = async {
             while self
                 .unread
@@ -62,10 +63,12 @@ impl Api {
                 return Ok(());
             }
         };
+
         let sink = pending.accept().await?;
         let mut heights = self.node.ledger.subscribe();
         let mut indexed = index.changes();
         let mut next = from;
+
         loop {
             // A change after this point ends the next wait immediately.
             heights.mark_unchanged();
@@ -82,6 +85,7 @@ impl Api {
                         .history(&self.node.reader, (of.clone(), next), MAX_PER_CALL);
                 let page = self.subscribers.cover(page).await?;
                 drop(building);
+
                 // The page stays in memory until its last entry is sent. It has each transaction twice.
                 let bytes = page
                     .entries
@@ -96,15 +100,18 @@ impl Api {
                     .filter(|_| bytes > 0)
                     .map(reserve)
                     .transpose()?;
+
                 let is_last = page.entries.len() < MAX_PER_CALL;
                 for entry in page.entries.into_iter().map(&redact) {
                     self.notify(&sink, &entry, entry.place.height).await?;
                 }
+
                 next = page.next;
                 if is_last {
                     break;
                 }
             }
+
             tokio::select! {
                 changed = heights.changed() => changed?,
                 changed = indexed.changed() => changed?,
@@ -121,6 +128,7 @@ impl Api {
         let sink = pending.accept().await?;
         let mut heights = self.node.ledger.subscribe();
         let mut next = from.max(1);
+
         loop {
             let stable = heights.borrow_and_update().stable;
             while next <= stable {
@@ -130,6 +138,7 @@ impl Api {
                 self.notify(&sink, &block, next).await?;
                 next += 1;
             }
+
             tokio::select! {
                 changed = heights.changed() => changed?,
                 () = sink.closed() => return Ok(()),

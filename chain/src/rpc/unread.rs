@@ -38,6 +38,7 @@ const BUILDING_EACH: usize = 2;
 /// The error for a response that does not fit.
 pub(super) const OVER_BUDGET: &str = "too many responses are unread; read them and retry";
 
+/// The party that unread responses are charged to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Client {
     Token(Arc<str>),
@@ -79,6 +80,7 @@ impl Budget {
             building,
             queue: Mutex::new(queue),
         });
+
         wmall_tasks::spawn(close_when_stalled(Arc::downgrade(&unread)));
         unread
     }
@@ -129,6 +131,7 @@ async fn close_when_stalled(unread: Weak<Unread>) {
         let Some(unread) = unread.upgrade() else {
             return;
         };
+
         let mut queue = unread.queue();
         if queue.bytes > 0 && queue.progress.elapsed() >= STALL {
             tracing::info!(
@@ -175,7 +178,7 @@ impl Unread {
             .is_some()
     }
 
-    /// Charges a short message that must be sent whatever the budget says.
+    /// Charges a message that must be sent even if the budget is exhausted.
     pub(super) fn charge(&self, length: usize) {
         let reservation = self.budget.place(self.queue().client.clone(), false);
         reservation.force(length as u64);
@@ -183,17 +186,19 @@ impl Unread {
     }
 
     fn push(&self, length: usize, reservation: Reservation<Client>) {
-        // The header of a WebSocket frame. An HTTP response has a longer one.
+        // Add the size of a WebSocket frame header. HTTP headers are longer.
         let framed = length
             + match length {
                 0..126 => 2,
                 126..65_536 => 4,
                 _ => 10,
             };
+
         let mut queue = self.queue();
         if queue.is_closed {
             return;
         }
+
         if queue.bytes == 0 {
             queue.progress = Instant::now();
         }
@@ -205,12 +210,14 @@ impl Unread {
         let mut queue = self.queue();
         queue.progress = Instant::now();
         queue.bytes = queue.bytes.saturating_sub(written);
+
         while let Some((left, _)) = queue.responses.pop_front_if(|(left, _)| *left <= written) {
             written -= left;
         }
         if let Some((left, _)) = queue.responses.front_mut() {
             *left -= written;
         }
+
         if !queue.has_backlog() {
             queue.wakers[READER]
                 .take()
@@ -237,6 +244,7 @@ impl Unread {
             }
             must_wait
         };
+
         if must_wait {
             Poll::Pending
         } else {
@@ -319,6 +327,7 @@ mod tests {
         connections[..2]
             .iter()
             .for_each(|unread| unread.set_token("shop".into()));
+
         assert_eq!(
             connections[..5]
                 .iter()
@@ -327,14 +336,17 @@ mod tests {
             [8, 0, 8, 3, 0]
         );
         assert!(connections[5].try_charge(100_000));
+
         connections[0].record_written(LARGE + 9);
         assert_eq!(
             fill(&connections[1]),
             0,
             "one byte of the response is unwritten"
         );
+
         connections[0].record_written(1);
         assert_eq!(fill(&connections[1]), 1);
+
         connections[0].queue().close();
         assert_eq!((fill(&connections[0]), fill(&connections[1])), (0, 7));
     }
@@ -348,8 +360,10 @@ mod tests {
             unread: unread.clone(),
         };
         client.write_all(b"x").await.unwrap();
+
         assert!(unread.try_charge(LARGE));
         assert!(server.read_u8().now_or_never().is_none());
+
         server.write_all(&vec![0; LARGE]).await.unwrap();
         assert_eq!(server.read_u8().await.unwrap(), b'x');
     }

@@ -22,7 +22,7 @@ use wmall_transport::progress;
 use super::dispatch::{Dispatcher, MAX_REQUEST, failure};
 
 const PING_EVERY: Duration = Duration::from_secs(30);
-/// A socket is closed after this time in which it carried nothing but our pings.
+/// A socket is closed if it carries nothing but the server's pings for this long.
 const SILENCE: Duration = Duration::from_secs(70);
 /// The size of a frame without payload.
 const PING_BYTES: usize = 2;
@@ -45,6 +45,7 @@ pub(super) async fn serve(
     let mut builder = handshake.into_builder(BufStream::new(socket).compat());
     builder.set_max_message_size(MAX_REQUEST);
     let (sender, receiver) = builder.finish();
+
     let (outgoing, queue) = mpsc::channel(QUEUE);
     let serving = async {
         tokio::select! {
@@ -84,6 +85,7 @@ async fn read(
         let mut message = Vec::new();
         let received = receiver.receive(&mut message).await;
         while calls.try_join_next().is_some() {}
+
         match received {
             Ok(Incoming::Data(_)) => drop(calls.spawn_boxed(respond(
                 message,
@@ -114,6 +116,7 @@ async fn respond(
         .await?;
     drop(message);
     outgoing.send(response).await.ok()?;
+
     loop {
         let notification = subscription.as_mut()?.recv().await?;
         outgoing.send(notification.get().into()).await.ok()?;

@@ -63,6 +63,7 @@ struct Stored {
     place: Place,
     is_open: bool,
     content: Option<Arc<HeldBatch>>,
+    /// The encoded message, which stays alive while it is being sent to any peer.
     message: Weak<Vec<u8>>,
     /// The first eight bytes of each transaction's id. Computed by the first search while the batch is open.
     id_prefixes: Option<Arc<[u64]>>,
@@ -137,6 +138,7 @@ impl Table {
         let Some(stored) = self.stored.get_mut(digest) else {
             return;
         };
+
         lower(&mut self.in_memory, stored.bytes_in_memory());
         stored.is_open = content.is_some();
         stored.id_prefixes.take_if(|_| content.is_none());
@@ -187,6 +189,7 @@ impl BatchLog {
             Ok(())
         });
         let journal = journal.map_err(|e| log_error("batches", e))?;
+
         Ok(Self {
             decoded: DecodedBatches::default(),
             journal,
@@ -214,6 +217,7 @@ impl BatchLog {
             cold: true,
             ..Record::default()
         };
+
         let newest = self.newest();
         *lock(&table).storing.entry(newest).or_default() += 1;
 
@@ -243,6 +247,7 @@ impl BatchLog {
                     "cannot decode a batch that was already verified"
                 ),
             });
+
             lock(&table).finish_write(newest);
             done(outcome);
         });
@@ -322,6 +327,7 @@ impl BatchLog {
             true => Ok(batch),
             false => Err("the stored batch does not match its digest".into()),
         });
+
         batch
             .inspect_err(|error| {
                 tracing::error!(
@@ -354,6 +360,7 @@ impl BatchLog {
             id.0.first_chunk()
                 .map_or(0, |bytes| u64::from_le_bytes(*bytes))
         };
+
         self.open_digests().into_iter().find_map(|digest| {
             let prefixes = self.stored(&digest)?.id_prefixes.or_else(|| {
                 let held = self.get(&digest)?;
@@ -367,6 +374,7 @@ impl BatchLog {
                     .id_prefixes = Some(prefixes.clone());
                 Some(prefixes)
             })?;
+
             let held = prefixes
                 .contains(&prefix(id))
                 .then(|| self.get(&digest))??;
@@ -395,7 +403,9 @@ impl BatchLog {
     pub(crate) fn remove(&self, digests: &[Digest]) {
         let mut table = lock(&self.table);
         digests.iter().for_each(|digest| table.remove(digest));
+
         let newest = self.newest();
+        // Keep every segment that a write in flight may still land in.
         let newest = table
             .storing
             .first_key_value()
@@ -403,6 +413,7 @@ impl BatchLog {
         let empty = table
             .segments
             .extract_if(.., |segment, wanted| *wanted == 0 && *segment < newest);
+
         for (segment, _) in empty.collect::<Vec<_>>() {
             if let Err(error) = self.journal.retire(segment) {
                 tracing::warn!(
@@ -438,15 +449,18 @@ mod tests {
                 join_batch(&[key.sign(Unsigned::new(&chain, key.account(), nonce, 1000, body))]);
             let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
             let digest = batch.digest();
+
             let (sender, stored) = std::sync::mpsc::channel();
             log.store(digest, batch, move |written| {
                 sender.send(written.is_ok()).unwrap()
             });
             assert!(stored.recv().unwrap());
+
             log.load(&digest, log.get(&digest).unwrap());
             digest
         };
         let is_in_memory = |digest| log.message_in_memory(&digest).is_some();
+
         let all = [0, 1, 2, 3, 4].map(add);
         assert_eq!(
             (all.map(is_in_memory), log.open_digests().len()),
@@ -456,11 +470,13 @@ mod tests {
             log.get(&all[4]).unwrap().transactions[0].0.unsigned.nonce,
             4
         );
+
         let first = log.message(&all[4]).unwrap();
         let second = log.message_in_memory(&all[4]).unwrap();
         assert_eq!(first.as_ptr(), second.as_ptr(), "two peers share one copy");
         drop((first, second));
         assert!(!is_in_memory(all[4]), "the copy goes with the last of them");
+
         log.unload(&all[..1]);
         log.remove(&all[1..2]);
         assert_eq!([5, 6, 7].map(add).map(is_in_memory), [true, true, false]);
@@ -480,6 +496,7 @@ mod tests {
         let payload = join_batch(std::slice::from_ref(&transaction));
         let batch = Batch::sign(&chain, key.public(), payload, &key.signer());
         let digest = batch.digest();
+
         let log = BatchLog::open(Arc::new(disk.clone()), &chain).unwrap();
         let (sender, stored) = std::sync::mpsc::channel();
         log.store(digest, batch.clone(), move |written| {
@@ -487,6 +504,7 @@ mod tests {
         });
         assert!(stored.recv().unwrap());
         assert_eq!(log.open_digests().len(), 1);
+
         log.unload(&[digest]);
         assert!(log.open_digests().is_empty());
         let is_whole = |log: &BatchLog| {
@@ -498,12 +516,15 @@ mod tests {
             is_whole(&log) && log.open_digests().is_empty(),
             "whoever reads it keeps nothing in memory"
         );
+
         drop(log);
         let log = BatchLog::open(Arc::new(disk), &chain).unwrap();
         assert_eq!((log.all(), log.open_digests().len()), (vec![digest], 0));
         assert!(is_whole(&log));
+
         log.load(&digest, log.get(&digest).unwrap());
         assert_eq!(log.open_digests().len(), 1);
+
         log.remove(&[digest]);
         assert!(!log.has(&digest) && log.get(&digest).is_none());
     }

@@ -108,6 +108,7 @@ fn learn(index: &dyn Store, leaves: impl Iterator<Item = Digest>) -> Result<(), 
             index.apply(&std::mem::take(&mut changes))?;
         }
     }
+
     index.apply(&changes)
 }
 
@@ -131,6 +132,7 @@ impl Subtrees for IndexSubtrees<'_> {
                 .get(&key)
                 .map_err(|e| StateError(e.to_string()))?,
         };
+
         let root = bytes.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
         root.map(Digest).ok_or_else(|| {
             StateError("a subtree of the history tree is missing from the block index".into())
@@ -154,6 +156,7 @@ fn enter(
         );
         Ok::<(), StoreError>(())
     };
+
     add(&mut changes, height, &place.hash)?;
     changes.insert(place_key(height), Some(encode(&place)));
     changes.insert(
@@ -184,12 +187,14 @@ impl BlockLog {
                 .map_err(std::io::Error::other)
                 .map_err(unreadable)?,
         };
+
         let view = directory.join("index");
         let store = match LsmStore::open_trusted(&view) {
             Some(store) => store,
             None => LsmStore::create_anew(&view)?,
         };
         let index: Box<dyn Store> = Box::new(Buffered::new(store));
+
         if index.get(HISTORY_LOADED)?.is_none() {
             index.clear()?;
             history().map_or(Ok(()), |leaves| learn(&*index, leaves))?;
@@ -199,6 +204,7 @@ impl BlockLog {
             )]))?;
             index.flush();
         }
+
         // The chain id is leaf 0 of the history tree.
         let root = grow(
             &IndexSubtrees {
@@ -214,6 +220,7 @@ impl BlockLog {
                 .map(|(id, root)| (subtree_key(id), Some(root.0.to_vec())))
                 .collect(),
         )?;
+
         let from: Option<(u64, u64)> = index
             .get(REPLAY_FROM)?
             .and_then(|bytes| decode(&bytes).ok());
@@ -225,8 +232,9 @@ impl BlockLog {
         let journal = Journal::open(disk.clone(), options, |found| {
             has_replayed = true;
             let (height, place) = place_of(&found).ok_or("record is not a block")?;
-            // The previous block's write failed for lack of space, and this one's succeeded. Skip this block:
-            // both will be appended again, in order.
+
+            // If the previous block is missing, its write failed for lack of space while this
+            // block's write succeeded. Skip this block: both will be appended again, in order.
             let before = index
                 .get(&subtree_key((0, height.saturating_sub(1))))
                 .map_err(|e| e.to_string())?;
@@ -236,6 +244,7 @@ impl BlockLog {
             enter(&*index, (height, place), found.position).map_err(|e| e.to_string())
         });
         let journal = journal.map_err(|e| log_error("blocks", e))?;
+
         if !has_replayed
             && from.is_some_and(|(segment, _)| journal.segments().first() <= Some(&segment))
         {
@@ -244,6 +253,7 @@ impl BlockLog {
             drop((journal, index));
             return Self::open(directory, disk, chain, history);
         }
+
         Ok(Self {
             directory: directory.to_path_buf(),
             journal,
@@ -276,6 +286,7 @@ impl BlockLog {
         noted
             .map_err(|e| RunError::Folders(format!("{}/{FIRST}: {e}", self.directory.display())))?;
         self.first.store(first.0, Ordering::Relaxed);
+
         loop {
             let page = self
                 .index
@@ -307,10 +318,12 @@ impl BlockLog {
             );
             let page = page.map_err(std::io::Error::other)?;
             after = page.last().map(|(key, _)| key.clone());
+
             for (_, leaf) in &page {
                 let leaf = leaf.as_slice().try_into().map_err(std::io::Error::other)?;
                 take(Digest(leaf))?;
             }
+
             left -= page.len() as u64;
             if page.is_empty() {
                 return Err(std::io::Error::other(format!(
@@ -318,6 +331,7 @@ impl BlockLog {
                 )));
             }
         }
+
         Ok(())
     }
 
@@ -350,6 +364,7 @@ impl BlockLog {
         let Some(place) = self.place(before.0)? else {
             return Ok(());
         };
+
         self.keep_from(before)?;
         // Flush first: the next start cannot recover the hashes of pruned blocks from the journal.
         self.index.flush();
@@ -389,6 +404,7 @@ impl BlockLog {
                 written: Written::Known,
             });
         }
+
         let payload = Bytes::from(encode(block));
         let length = payload.len() as u32;
         let meta = [&height.to_le_bytes()[..], &hash.0].concat();
@@ -398,11 +414,13 @@ impl BlockLog {
             payload: vec![payload],
             ..Record::default()
         };
+
         let (sender, written) = channel();
         self.journal.append(vec![record], move |outcome| {
             // A send fails only if the caller no longer waits for the result.
             let _ = sender.send(outcome);
         });
+
         Ok(Appending {
             height,
             hash,
@@ -428,6 +446,7 @@ impl BlockLog {
         let Some(&position) = positions.first() else {
             return Ok(());
         };
+
         let payload = Journal::payload_offset(position, META);
         let place = BlockPosition {
             segment: position.segment,
@@ -445,10 +464,12 @@ impl BlockLog {
         let Some(place) = self.place(height.0).map_err(|e| failed(&e))? else {
             return Ok(None);
         };
+
         let bytes = self
             .journal
             .read_vec(place.segment, place.payload, place.length as usize);
         let block: StoredBlock = decode(&bytes.map_err(|e| failed(&e))?).map_err(|e| failed(&e))?;
+
         if block.header.hash() != place.hash {
             return Err(failed(&"the stored header does not match its hash"));
         }
@@ -485,6 +506,7 @@ impl BlockLog {
     }
 }
 
+/// Returns the height and position of a replayed record, or `None` if it is not a block.
 fn place_of(found: &Found<'_>) -> Option<(u64, BlockPosition)> {
     let (height, hash) = found.meta.split_first_chunk::<8>()?;
     let hash = Digest(hash.try_into().ok()?);
@@ -515,6 +537,7 @@ pub(crate) fn options(
         .first_chunk()
         .copied()
         .unwrap_or_default();
+
     Options {
         identity,
         nonce: |_| wmall_runtime::random::bytes(),
@@ -582,17 +605,21 @@ mod tests {
         };
         let write =
             |log: &BlockLog, height| log.finish(log.begin(&block(height)).unwrap()).unwrap();
+
         let blocks = open();
         (1..=2).for_each(|height| write(&blocks, height));
+
         // Simulate a failed write of block 3: the process stops when it sees the error, with later blocks
         // already on disk.
         (4..=7).for_each(|height| drop(blocks.begin(&block(height)).unwrap()));
         drop(blocks);
+
         let blocks = open();
         assert_eq!(
             [2, 3, 4].map(|height| blocks.hash(height).unwrap().is_some()),
             [true, false, false]
         );
+
         (3..=8).for_each(|height| write(&blocks, height));
         drop(blocks);
         assert_eq!(open().read(Sequence(8)).unwrap(), Some(block(8)));
@@ -607,6 +634,7 @@ mod tests {
             })
             .unwrap()
         };
+
         let [(_, short_journal), (long_index, _)] = [2, 5].map(|last| {
             let directory = tempfile::tempdir().unwrap();
             let disk = SimDisk::new();
@@ -614,6 +642,7 @@ mod tests {
             (1..=last).for_each(|height| log.finish(log.begin(&block(height)).unwrap()).unwrap());
             (directory, disk)
         });
+
         let log = open(long_index.path(), &short_journal);
         assert_eq!(
             [2, 3].map(|height| log.read(Sequence(height)).unwrap()),

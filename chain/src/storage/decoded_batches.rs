@@ -1,5 +1,5 @@
-//! Keeps a peer's transactions between their verification and the storing of their batch, so that they are decoded and
-//! hashed once.
+//! Caches the decoded transactions of a peer's batch from its verification until it is stored, so
+//! that they are decoded and hashed only once.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,8 @@ use wmall_rbft::Digest;
 
 use crate::signatures::Identified;
 
-/// Consensus does not store every batch, so the oldest entries are evicted past these limits.
+/// Limits above which the oldest entries are evicted. Eviction is needed because consensus does not
+/// store every batch.
 const MAX_BATCHES: usize = 128;
 const MAX_PAYLOAD_BYTES: usize = 8 << 20;
 

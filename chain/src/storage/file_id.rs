@@ -19,6 +19,7 @@ pub(crate) fn file_id(mut from: impl Read) -> Result<FileId> {
         }
         chunks.extend(chunker.take_full().map(|chunk| ChunkId::of(&chunk)));
     }
+
     let (last, size) = chunker.finish();
     chunks.extend(last.map(|chunk| ChunkId::of(&chunk)));
     Ok(Manifest::new(size, CHUNK_SIZE, chunks)

@@ -1,7 +1,9 @@
-//! The key records of a channel that this validator can open, with a durable copy of each.
+//! Tracks the channel key records that this validator can decrypt, and keeps a durable copy of
+//! each.
 //!
-//! A record is a [`Keyring`] whose version is an epoch and whose readers are that epoch's validators. It has the key of
-//! that epoch and the earlier ones that its signer knows, so a new member can read the history, and a former member nothing new.
+//! A record is a [`Keyring`] whose version is an epoch and whose readers are that epoch's
+//! validators. It contains that epoch's key and the earlier keys that its signer knows. A new
+//! member can therefore read the history, and a former member cannot read anything new.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Error};
@@ -19,7 +21,7 @@ use super::file_id::file_id;
 /// Maximum number of files that are remembered. A hostile member can write any number.
 const MAX_RECORDS: usize = 100_000;
 
-/// Keys with the epochs that they seal.
+/// Encryption keys, each with the epoch that it encrypts.
 pub(crate) type Secrets = Vec<(Epoch, [u8; 32])>;
 
 #[derive(Clone)]
@@ -48,6 +50,7 @@ impl KeyRecords {
             key: key.clone(),
             known: Mutex::default(),
         };
+
         std::fs::create_dir_all(&this.directory)?;
         for entry in std::fs::read_dir(&this.directory)? {
             let path = entry?.path();
@@ -58,6 +61,7 @@ impl KeyRecords {
                 this.known().insert(file, this.parse(&bytes));
             }
         }
+
         Ok(this)
     }
 
@@ -83,15 +87,18 @@ impl KeyRecords {
         self.known().contains_key(file)
     }
 
-    /// Remembers a file of the store, and keeps a copy if it is a record for this validator.
+    /// Marks a file from the store as seen, and keeps a copy if it is a record that this validator
+    /// can decrypt.
     pub(crate) fn add(&self, file: FileId, bytes: &[u8]) -> io::Result<()> {
-        // With another chunk size, the copy could not be stored again under its id.
+        // The ids differ if the file was stored with another chunk size. A copy of such a file
+        // could not be stored again under the same id.
         let record = if file_id(bytes)? == file {
             self.parse(bytes)
         } else {
             None
         };
-        // The lock also keeps two tasks from writing one copy.
+
+        // The lock also prevents two tasks from writing the same copy concurrently.
         let mut known = self.known();
         if record.is_some() {
             write_durably(&self.directory, &file.to_string(), bytes, 0o600)?;
@@ -129,7 +136,8 @@ impl KeyRecords {
         SealKeys::new(BTreeSet::from_iter(secrets))
     }
 
-    /// Whether an earlier member has passed on the keys from the first epoch on.
+    /// Whether any record contains the key of epoch 0, so that the history can be read from the
+    /// start.
     pub(crate) fn has_history(&self) -> bool {
         self.known()
             .values()
@@ -138,7 +146,7 @@ impl KeyRecords {
             .any(|(epoch, _)| epoch.0 == 0)
     }
 
-    /// Returns a new record of `epoch`.
+    /// Returns a new encoded record for `epoch`, which gives `secrets` to `members`.
     pub(crate) fn create(
         &self,
         epoch: Epoch,

@@ -68,6 +68,7 @@ impl Ledger {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => OnceLock::new(),
             Err(error) => return Err(error),
         };
+
         let stable = state
             .stable()
             .map_or(0, |stable| stable.checkpoint.sequence.0);

@@ -67,11 +67,13 @@ impl BlockReader {
         if height.0 == 0 || height.0 > self.ledger.heights().executed {
             return Ok(None);
         }
+
         let ledger = self.ledger.clone();
         let read = pool.run(move || ledger.blocks.read(height)).await;
         if let Some(found) = read.map_err(|e| StateError(e.to_string()))?? {
             return Ok(Some(found));
         }
+
         let missing = || StateError(format!("block {height} is not available on this validator"));
         let read = self
             .pruned

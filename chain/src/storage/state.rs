@@ -157,12 +157,14 @@ impl LedgerState {
                 .map_err(damaged)?;
             return Ok(Self::new(store, head, stable));
         }
+
         let new = NewState(store.beside()?);
         inherit(&new)?;
         let before = StablePages(&*new.0);
         let writes = launch(genesis, sections, &PagedState(&before))
             .map_err(wmall_chain_api::GenesisError::from)?;
         let pages = update(&before, &writes)?.pages;
+
         let chain = genesis.id().0;
         let head = Head {
             sequence: Sequence(0),
@@ -173,6 +175,7 @@ impl LedgerState {
         let mut changes = to_changes(pages);
         set_head(&mut changes, &head);
         new.0.apply_owned(changes)?;
+
         drop(new);
         store.swap_in()?;
         store.tidy();
@@ -272,12 +275,14 @@ impl LedgerState {
         let Some(checkpoint) = self.stable.clone().filter(|_| !self.is_past_stable()) else {
             return Ok(None);
         };
+
         let epoch = checkpoint.checkpoint.epoch;
         let ends = self
             .ends()?
             .into_iter()
             .filter(|end| end.checkpoint.epoch < epoch)
             .collect();
+
         let pages = self.store.freeze(&[PAGES]).map_err(unreadable)?;
         let leaves = Box::new(pages.map(|page| page_leaves(&page.map_err(unreadable)?.1)));
         Ok(Some(FrozenState {
@@ -305,6 +310,7 @@ impl LedgerState {
                 checkpoint.sequence
             )));
         }
+
         let sequence = checkpoint.sequence;
         let hash = checkpoint.block;
         let head = Head {
@@ -313,6 +319,7 @@ impl LedgerState {
             time: checkpoint.time,
             epoch: checkpoint.epoch,
         };
+
         let mut changes: Changes = ends
             .iter()
             .map(|end| (epoch_key(end.checkpoint.epoch), Some(encode(end))))
@@ -324,8 +331,10 @@ impl LedgerState {
         changes.insert(STABLE.to_vec(), Some(encode(certified)));
         new.0.apply_owned(changes).map_err(unreadable)?;
         drop(new);
+
         self.generation.advance(|| None);
         self.store.swap_in().map_err(unreadable)?;
+
         self.upper = Arc::default();
         self.changed_products = Mutex::default();
         self.stored = head.sequence;
@@ -335,7 +344,8 @@ impl LedgerState {
         Ok(())
     }
 
-    /// Returns the ids of the mall's products that have changed since the last call, or `None` if any may have.
+    /// Returns the ids of the mall's products that have changed since the last call. `None` means
+    /// that any product may have changed: on the first call, and after the state was replaced.
     pub(crate) fn take_changed_products(&self) -> Option<BTreeSet<u32>> {
         self.changed_products
             .lock()
@@ -359,6 +369,7 @@ impl LedgerState {
         {
             return Ok(Some(found.clone()));
         }
+
         Ok(self
             .ends()?
             .into_iter()
@@ -397,6 +408,7 @@ impl LedgerState {
             time,
             epoch,
         };
+
         if let Some(changed) = self
             .changed_products
             .get_mut()
@@ -408,13 +420,16 @@ impl LedgerState {
                     .filter_map(|key| Some(PRODUCTS.position_of(key)?.0 as u32)),
             );
         }
+
         Arc::make_mut(&mut self.recent).extend(writes);
         if !boundary {
             return Ok(hash);
         }
+
         let updated = update(self, &self.recent)?;
         let checkpoint = Checkpoint::behind(header, self, (updated.root, updated.leaves))?;
         let digest = checkpoint.digest();
+
         self.recent = Arc::default();
         self.layers.push_back(Layer {
             head: self.head.clone(),
@@ -435,6 +450,7 @@ impl LedgerState {
         else {
             return Ok(());
         };
+
         let checkpoint = self.layers[last].checkpoint.clone();
         let mut changes = self.take_layers(last + 1);
 
@@ -448,6 +464,7 @@ impl LedgerState {
         }
         changes.insert(STABLE.to_vec(), Some(bytes));
         self.store.apply_owned(changes)?;
+
         self.former.extend(
             self.stable
                 .replace(certified)

@@ -8,7 +8,8 @@ use wmall_ledger::{PageId, Pages, StateError, is_inner};
 /// Number of cached levels: at most 69,905 inner pages, about 50 MiB. In a state of up to 30 million keys,
 /// the leaves are directly below these levels.
 const LEVELS: u8 = 5;
-/// Deeper inner pages are cached up to this number. A table's keys share 32 levels, which every read of it descends.
+/// Cache size at which inner pages deeper than `LEVELS` are evicted. Deep pages are cached because
+/// a table's keys share 32 levels, and every read of the table passes through them.
 const MAX_PAGES: usize = 100_000;
 
 /// A cache of the inner pages near the root of the on-disk state trie, filled as pages are read or written.
@@ -21,8 +22,8 @@ impl UpperPages {
         self.shared_page(id, all, || true)
     }
 
-    /// Like [`Self::page`], for a reader that runs beside a writer. The page is cached only if `is_current` confirms
-    /// that no write has begun since the read.
+    /// Like [`Self::page`], for a reader that runs concurrently with a writer. The page is cached
+    /// only if `is_current` confirms that no write has begun since the read.
     pub(crate) fn shared_page(
         &self,
         id: &PageId,
@@ -37,6 +38,7 @@ impl UpperPages {
         {
             return Ok(Some(page.clone()));
         }
+
         let page = all.page(id)?;
         if let Some(page) = page.as_ref().filter(|page| is_inner(page)) {
             let mut cached = self.0.write().unwrap_or_else(PoisonError::into_inner);
@@ -47,6 +49,7 @@ impl UpperPages {
                 cached.insert(*id, page.clone());
             }
         }
+
         Ok(page)
     }
 

@@ -24,6 +24,7 @@ pub(super) type PageSet = BTreeMap<PageId, Option<Vec<u8>>>;
 #[derive(Default)]
 pub(super) struct Generation(OnceLock<Successor>);
 
+/// The link from a generation that has ended to the next one.
 struct Successor {
     /// The earlier content of the pages that were overwritten, or `None` if it is not known.
     overwritten: Option<PageSet>,
@@ -71,7 +72,7 @@ pub(crate) struct StateView {
     pub(super) generation: Arc<Generation>,
 }
 
-/// A state after a block, from which the next block's rules follow.
+/// A state that can be read under the rules that will apply to the next block.
 pub(crate) trait NextRules: State + Sized {
     /// Returns the next epoch, if the last block has ended the current one.
     fn next_epoch(&self) -> Option<Epoch>;

@@ -69,6 +69,7 @@ impl Replay {
             }
             return Ok(());
         }
+
         let record = Record::decode(payload).map_err(|e| e.to_string())?;
         match kind {
             VOTE => {
@@ -103,6 +104,7 @@ impl VoteLog {
         let mut written = 0;
         let mut held = Held::Nothing;
         let reader = disk.clone();
+
         let journal = Journal::open(disk, options, |found| {
             let payload = found.read_payload(&*reader).map_err(|e| e.to_string())?;
             written += u64::from(found.payload_length);
@@ -116,6 +118,7 @@ impl VoteLog {
             replay.add(found.kind, &payload)
         });
         let journal = Arc::new(journal.map_err(|e| log_error("votes", e))?);
+
         Ok((
             Self {
                 journal,
@@ -148,6 +151,7 @@ impl VoteLog {
             .flat_map(|e| &e.payload)
             .map(|part| part.len() as u64)
             .sum::<u64>();
+
         self.journal.append(entries, done);
         if self.written >= COMPACT_AFTER {
             self.compact();
@@ -186,6 +190,7 @@ impl VoteLog {
         *new_view = None;
         *amnesia = rejoining;
         (*accepted, *prepared, *committed) = Default::default();
+
         let written = self.journal.append_and_wait(self.compacted());
         written.map(|_| ()).map_err(|e| write_error("votes", &e))
     }
@@ -212,6 +217,7 @@ impl VoteLog {
             else {
                 return;
             };
+
             // Deleting segments blocks on the disk, so keep it off the journal's writer thread.
             std::thread::spawn(move || {
                 if let Some(journal) = journal.upgrade()
@@ -255,10 +261,12 @@ mod tests {
             .collect();
         let set = ValidatorSet::new(Epoch(0), keys).unwrap();
         let mut disk = SimDisk::new();
+
         for round in 0..8 {
             let (mut log, _) =
                 VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
             assert_eq!(log.durable().view, View(round));
+
             // Force a compaction on the next append.
             log.written = COMPACT_AFTER;
             let records = [
@@ -271,9 +279,11 @@ mod tests {
             log.append(&records, |written| drop(written.unwrap()));
             log.append_and_wait(&[Record::Archived(Sequence(round + 2))])
                 .unwrap();
+
             let before = log.durable().records();
             drop(log);
             disk = disk.crash(Crash::Tear, round);
+
             let (log, held) =
                 VoteLog::open(Arc::new(disk.clone()), (&CHAIN, [1; 32]), &set).unwrap();
             assert_eq!(log.durable().records(), before);

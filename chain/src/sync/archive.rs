@@ -33,10 +33,10 @@ use crate::storage::snapshots::{Fetching, LocalSnapshot, NextFile};
 const MIN_ARCHIVE_LAG: u64 = 256;
 /// How long the archive is not used for catch-up after a failure.
 const ARCHIVE_BACKOFF: Duration = Duration::from_secs(60);
-/// Time limits for finding the certificate of one checkpoint (`CERTIFICATE_SEARCH_TIMEOUT`), and for finding a valid snapshot or
-/// checkpoint among the candidates (`CANDIDATE_SEARCH_TIMEOUT`). A hostile validator may have added any number of invalid
-/// files.
+/// Time limit for finding the certificate of one checkpoint. A hostile validator may have added any
+/// number of invalid files.
 const CERTIFICATE_SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time limit for finding a valid snapshot or checkpoint among the candidate files.
 const CANDIDATE_SEARCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How far ahead a checkpoint must be for blocks to be fetched from the archive.
@@ -106,6 +106,7 @@ impl Recovery {
         if wanted.0.saturating_sub(head().0) < least {
             return Ok(());
         }
+
         // Only one call uses the archive at a time. Unless it is adopting, a concurrent call falls back to
         // peers instead of waiting.
         let known = if is_adopting {
@@ -119,6 +120,7 @@ impl Recovery {
         if known.asked_from.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
+
         let buckets = Buckets::open(&self.store, &syncer.ledger).await?;
         if let Err(error) = self.restore(&buckets, &mut known, wanted, syncer).await {
             tracing::warn!(
@@ -127,10 +129,12 @@ impl Recovery {
                 "cannot restore a snapshot from the archive; replaying blocks instead"
             );
         }
+
         let advanced = self
             .replay_segments(&buckets, &mut known, wanted, syncer)
             .await;
         known.asked_from = advanced.is_err().then(|| Instant::now() + ARCHIVE_BACKOFF);
+
         self.tidy();
         buckets.close().await;
         advanced
@@ -163,6 +167,7 @@ impl Recovery {
             let state = ledger.state();
             (state.head().sequence.next(), state.next_block_epoch())
         };
+
         let buckets = Buckets::open(&self.store, ledger).await?;
         let found = self
             .newest_of(epoch, next, (&buckets, &known.invalid))
@@ -171,6 +176,8 @@ impl Recovery {
         found
     }
 
+    /// Returns the certificate of the archive's newest checkpoint in `epoch`, at height `next` or
+    /// above.
     async fn newest_of(
         &self,
         epoch: Epoch,
@@ -188,6 +195,7 @@ impl Recovery {
         {
             return Ok(Some(end.certificate));
         }
+
         let mut heights = BTreeSet::new();
         for kind in [Kind::Segment, Kind::Tail] {
             let files = buckets.between(kind, next, Sequence(u64::MAX))?;
@@ -198,6 +206,7 @@ impl Recovery {
             };
             files.each(note).await?;
         }
+
         let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
         for height in heights
             .into_iter()
@@ -210,6 +219,7 @@ impl Recovery {
                 return Ok(Some(found.certificate));
             }
         }
+
         Ok(None)
     }
 
@@ -229,6 +239,7 @@ impl Recovery {
             .snapshots
             .min_useful_height(syncer.ledger.state().head().sequence);
         let until = Instant::now() + CANDIDATE_SEARCH_TIMEOUT;
+
         loop {
             let known_invalid = known.invalid.len();
             let fits = |name: &ArchiveName| !known.invalid.has(name);
@@ -242,6 +253,7 @@ impl Recovery {
             {
                 return Ok(true);
             }
+
             // If the list was full and had invalid files, list again to reach the older snapshots.
             let has_more = found.len() >= MAX_CANDIDATES && known.invalid.len() > known_invalid;
             if !has_more || Instant::now() > until {
@@ -264,6 +276,7 @@ impl Recovery {
             if Instant::now() > until {
                 break;
             }
+
             match self.restore_from(name, buckets, syncer).await {
                 Ok(client) => {
                     tracing::info!(
@@ -288,9 +301,12 @@ impl Recovery {
                 }
             }
         }
+
         false
     }
 
+    /// Downloads, verifies and restores one snapshot. Returns a light client that knows the
+    /// validators of its epoch.
     async fn restore_from(
         &self,
         name: &ArchiveName,
@@ -304,11 +320,13 @@ impl Recovery {
             checkpoint,
             ends,
         };
+
         // A full local disk must not mark the snapshot as invalid.
         let judged = |why| match syncer.ledger.snapshots.check_can_write() {
             Ok(()) => ArchiveError::NotProven(why),
             Err(full) => ArchiveError::Io(full),
         };
+
         let fetching =
             Fetching::begin(syncer.ledger.snapshots.clone(), offered, self.first.clone()).await;
         let mut fetching = fetching.map_err(judged)?;
@@ -328,6 +346,7 @@ impl Recovery {
                 );
             }
         }
+
         let snapshot = fetching.finish().await.map_err(judged)?;
         syncer.status.record_progress(Some(Progress {
             step: "building the state",
@@ -359,6 +378,7 @@ impl Recovery {
     ) -> Result<ProvenCheckpoint, ArchiveError> {
         let why = format!("the archive has no valid certificate for checkpoint {height}");
         let mut failed = ArchiveError::NotProven(why);
+
         let mut candidates = buckets.at(Kind::Checkpoint, height)?;
         while let Some(placed) = candidates.next().await? {
             match self.checkpoint_in(&placed.name, buckets).await {
@@ -369,6 +389,7 @@ impl Recovery {
                 Err(error) => failed = error,
             }
         }
+
         Err(failed)
     }
 
@@ -384,6 +405,7 @@ impl Recovery {
         if checkpoint.checkpoint.sequence != name.last {
             return Ok(None);
         }
+
         let ends = follow(checkpoint.checkpoint.epoch, buckets, &mut client).await?;
         TrustedCheckpoint::signed(&checkpoint, &client)?;
         Ok(Some((checkpoint, ends, client)))
@@ -399,6 +421,7 @@ impl Recovery {
         let mut last =
             ArchiveError::NotProven("the archive has no certificate for the segment".into());
         let mut failed = None;
+
         let mut candidates = buckets.at(Kind::Checkpoint, header.sequence)?;
         while let Some(placed) = candidates.next().await? {
             // Advance only a clone of the client: the proof may be forged, or may use a much later
@@ -412,6 +435,7 @@ impl Recovery {
                 Err(error) => failed = Some(error),
             }
         }
+
         Err(failed.unwrap_or(last))
     }
 

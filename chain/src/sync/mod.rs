@@ -37,7 +37,8 @@ pub(crate) struct Syncer {
 impl Syncer {
     /// Brings the ledger to the checkpoint of `certificate`, and waits until its blocks are durable.
     ///
-    /// The archive goes first if the checkpoint is at least `least` ahead. Peers deliver the rest.
+    /// Tries the archive first if the checkpoint is as far ahead as `least` requires. Peers deliver
+    /// the rest.
     pub(crate) async fn catch_up(
         &self,
         certificate: &Certificate,
@@ -55,6 +56,7 @@ impl Syncer {
                 "cannot catch up from the archive; requesting all blocks from peers"
             );
         }
+
         peers::sync_to(certificate, self).await?;
         // Consensus may discard its votes for these blocks, so the last of them must be durable first.
         self.executor.replay(Vec::new()).await

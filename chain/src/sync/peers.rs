@@ -55,10 +55,12 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
     let wanted = certificate.vote.sequence;
     let mut last = String::from("no peer is connected");
     let mut failures: BTreeMap<PublicKey, u32> = BTreeMap::new();
+
     for _ in 0..ROUNDS {
         if ledger.state().head().sequence >= wanted {
             return Ok(());
         }
+
         let mut connected = peers.connected();
         // Try the peers with the fewest failures first.
         connected.sort_by_key(|peer| failures.get(peer).copied());
@@ -74,6 +76,7 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
             if ledger.restored() > wanted {
                 return Ok(());
             }
+
             match sync_from(&peer, certificate, syncer).await {
                 Ok(()) if ledger.state().head().sequence >= wanted => return Ok(()),
                 Ok(()) => {}
@@ -88,8 +91,10 @@ pub(crate) async fn sync_to(certificate: &Certificate, syncer: &Syncer) -> Resul
                 }
             }
         }
+
         tokio::time::sleep(PAUSE).await;
     }
+
     Err(last)
 }
 
@@ -104,6 +109,7 @@ async fn fetch_file(
         .await
         .map_err(|e| e.to_string())?;
     let mut offset = 0;
+
     loop {
         let asked = Instant::now();
         let Response::File(bytes) = peers
@@ -121,6 +127,7 @@ async fn fetch_file(
         if bytes.is_empty() {
             return out.flush().await.map_err(|e| e.to_string());
         }
+
         offset += bytes.len() as u64;
         pace.add(asked.elapsed(), bytes.len() as u64);
         if pace.is_slow() {
@@ -129,6 +136,7 @@ async fn fetch_file(
         if offset > next.max {
             return Err("the snapshot file exceeds its maximum size".into());
         }
+
         out.write_all(&bytes).await.map_err(|e| e.to_string())?;
     }
 }
@@ -157,6 +165,7 @@ pub(crate) async fn fetch_from_any(
     while peers.connected().is_empty() && begun.elapsed() < FIRST_PEER_TIMEOUT {
         tokio::time::sleep(PAUSE).await;
     }
+
     let mut last = String::from("no peer is connected");
     let mut connected = peers.connected();
     connected.sort_by_key(|peer| fetching.set_aside.contains(peer));
@@ -174,6 +183,7 @@ pub(crate) async fn fetch_from_any(
             }
         }
     }
+
     Err(last)
 }
 
@@ -189,6 +199,7 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
     let Ok(_one) = tokio::time::timeout(PATIENCE, syncer.restoring.lock()).await else {
         return Ok(());
     };
+
     let snapshots = ledger.snapshots.clone();
     let Response::Snapshot(offered) = peers.ask(peer, &Request::Snapshot).await? else {
         return Ok(());
@@ -197,12 +208,14 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
     if sequence < snapshots.min_useful_height(ledger.state().head().sequence) {
         return Ok(());
     }
+
     let mut fetching = Fetching::begin(snapshots.clone(), *offered, ledger.client.clone()).await?;
     let mut pace = Pace::default();
     while let Some(next) = fetching.next() {
         syncer.status.record_fetching(fetching.progress());
         fetch_next(peer, peers, (&next, &mut fetching), &mut pace).await?;
     }
+
     executor.restore(fetching.finish().await?).await?;
     tracing::info!(
         name: "the_state_came_from_another_validator",
@@ -212,6 +225,7 @@ async fn restore_from(peer: &PublicKey, syncer: &Syncer) -> Result<(), String> {
     Ok(())
 }
 
+/// Fetches, verifies and executes one peer's blocks up to the checkpoint of `certificate`.
 async fn sync_from(
     peer: &PublicKey,
     certificate: &Certificate,
@@ -230,6 +244,7 @@ async fn sync_from(
         _ => return Err("the peer sent an unexpected response to a checkpoint request".into()),
     };
     let trusted = TrustedCheckpoint::matching(&checkpoint, certificate)?;
+
     let ask = async |from: u64| {
         let request = Request::Blocks {
             from,
@@ -241,6 +256,7 @@ async fn sync_from(
             _ => Err(String::from("the peer does not have the requested blocks")),
         }
     };
+
     let mut pace = Pace::default();
     let mut ahead = None;
     loop {
@@ -248,6 +264,7 @@ async fn sync_from(
         if next > vote.sequence {
             return Ok(());
         }
+
         let (blocks, path, waited) = match ahead.take() {
             Some((from, response)) if from == next.0 => response?,
             _ => ask(next.0).await?,
@@ -260,6 +277,7 @@ async fn sync_from(
                 .map(|block| 1000 + block.payload_bytes() as u64)
                 .sum(),
         );
+
         let checked = trusted
             .prove_run(&ledger.chain, (next, &blocks), &path)?
             .check_extends(&blocks, ledger);
@@ -272,12 +290,14 @@ async fn sync_from(
                 .check_extends(&blocks, ledger)?;
         }
         checked?;
+
         let step = "executing blocks";
         let done = next.0 - 1;
         let of = vote.sequence.0;
         syncer
             .status
             .record_progress(Some(Progress { step, done, of }));
+
         // Fetch the next run of blocks while this one is executed.
         let behind = next.0 + blocks.len() as u64;
         let fetching = async {
@@ -290,6 +310,7 @@ async fn sync_from(
         let (replayed, fetched) = tokio::join!(executor.replay(blocks), fetching);
         replayed?;
         ahead = fetched.map(|response| (behind, response));
+
         if pace.is_slow() {
             return Err("the peer is too slow".into());
         }

@@ -55,11 +55,13 @@ impl Recovery {
         let ArchiveMemory {
             client, invalid, ..
         } = known;
+
         loop {
             let height = syncer.ledger.state().head().sequence;
             if height >= wanted || failures == MAX_INVALID_SEGMENTS {
                 return Ok(());
             }
+
             let (name, fetched) = match ahead.take() {
                 Some(fetched) => (fetched.name, Ok(fetched)),
                 None => {
@@ -69,6 +71,7 @@ impl Recovery {
                     }
                 }
             };
+
             let taken = match fetched {
                 Ok(fetched) => {
                     let executing = self.execute((fetched, wanted), buckets, client, syncer);
@@ -80,6 +83,7 @@ impl Recovery {
                         &syncer.ledger,
                     );
                     tokio::pin!(executing, fetching);
+
                     // If execution fails, do not wait for the prefetch.
                     let (executed, next) = tokio::select! {
                         executed = &mut executing => (executed, None),
@@ -93,12 +97,14 @@ impl Recovery {
                 }
                 Err(error) => Err(error),
             };
+
             let height = syncer.ledger.state().head().sequence;
             syncer.status.record_progress(Some(Progress {
                 step: "executing blocks",
                 done: height.0,
                 of: wanted.0,
             }));
+
             match taken {
                 Ok(()) => {
                     tracing::info!(
@@ -129,6 +135,7 @@ impl Recovery {
         let invalid = NameSet::default();
         let mut next = Sequence(1);
         let mut bytes = 0;
+
         while next <= wanted {
             let name = next_file(&buckets, &invalid, &self.rule, (next, wanted)).await?;
             let Fetched { path, last, .. } = self
@@ -138,6 +145,7 @@ impl Recovery {
             (next, bytes) = (last.sequence.next(), bytes + std::fs::metadata(path)?.len());
             self.tidy();
         }
+
         buckets.close().await;
         Ok(bytes)
     }
@@ -203,12 +211,14 @@ impl Recovery {
             .join(format!("{first}-{last}-{file}.{FETCHED}"));
         let max = max_segment_bytes(&self.rule, ledger.config.checkpoint_interval);
         tokio::fs::create_dir_all(&self.directory).await?;
+
         let first = buckets.start_of(name, &ledger.chain).await?.first;
         if first != name.first {
             return Err(ArchiveError::NotProven(format!(
                 "the segment starts at block {first}, which does not match its name"
             )));
         }
+
         // Use at most half of the free space, because a full disk would stop the validator.
         let room = wmall_runtime::volume::free_bytes(&self.directory)? / 2;
         let chain = ledger.chain;
@@ -223,6 +233,7 @@ impl Recovery {
                 last.sequence
             )));
         }
+
         Ok(Fetched {
             name: *name,
             path,
@@ -242,9 +253,10 @@ impl Recovery {
         let _frame = Frame::enter("executing a segment");
         FaultPoint::SegmentFetched.reach();
         let proven = self.prove(&last, buckets, client).await?;
-        // Advance the client only to the segment's epoch, not to its proof's: the next segments may have
-        // proofs from earlier epochs than that.
+        // Advance the client only to the segment's epoch. The proof may be from a later epoch,
+        // while the proofs of the next segments may be from epochs in between.
         follow(last.epoch, buckets, client).await?;
+
         let mut reader =
             SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;
         loop {
@@ -257,10 +269,12 @@ impl Recovery {
             let (read_on, blocks) = blocks.await.map_err(|_| ArchiveError::Ended)?;
             reader = read_on;
             let blocks = blocks?;
+
             let Some(last) = blocks.last() else {
                 tokio::fs::remove_file(&path).await?;
                 return Ok(());
             };
+
             syncer.status.record_from_archive(last.header.sequence);
             syncer
                 .executor
@@ -290,6 +304,7 @@ fn next_blocks<R: Read>(
             proven.check_history(&block.header, ledger)?;
         }
     }
+
     proven.check_extends(&blocks, ledger)?;
     Ok(blocks)
 }

@@ -83,6 +83,8 @@ fn read_part(path: &Path, offset: u64) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Returns a run of blocks starting at `from`, with the Merkle path from its last block to
+/// `checkpoint`.
 fn blocks(
     ledger: &Ledger,
     from: u64,
@@ -100,6 +102,7 @@ fn blocks(
             break;
         }
     }
+
     let Some(last) = found.last() else {
         return Ok(Response::Nothing);
     };

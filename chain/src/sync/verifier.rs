@@ -98,6 +98,7 @@ impl<'a> TrustedCheckpoint<'a> {
         let Some(last) = blocks.last() else {
             return reject("no blocks were sent".into());
         };
+
         let mut parent = None;
         for (height, block) in (first.0..).zip(blocks) {
             let header = &block.header;
@@ -113,6 +114,7 @@ impl<'a> TrustedCheckpoint<'a> {
             }
             parent = Some(header.hash());
         }
+
         self.prove(&last.header, path)
     }
 }
@@ -146,6 +148,7 @@ impl ProvenBlock {
             let state = ledger.state();
             (state.head().sequence.next(), state.head().hash)
         };
+
         for StoredBlock { header, .. } in blocks {
             self.check_history(header, ledger)?;
             if header.sequence == next && header.parent != head {
@@ -176,6 +179,7 @@ mod tests {
         let mut chain = Chain::new(4);
         let mut other = Chain::new(4);
         let ledger = grown(&mut chain).await;
+
         let certified = ledger.state().stable().cloned().unwrap();
         let trusted = TrustedCheckpoint::signed(&certified, &ledger.client).unwrap();
         let blocks: Vec<_> = (1..=3)
@@ -187,8 +191,10 @@ mod tests {
             .unwrap();
         let prove =
             |blocks: &[StoredBlock]| trusted.prove_run(&ledger.chain, (Sequence(1), blocks), &path);
+
         let proven = prove(&blocks).unwrap();
         assert_eq!(proven.check_extends(&blocks, &ledger), Ok(()));
+
         let forgeries: [fn(&mut Vec<StoredBlock>); 5] = [
             |blocks| blocks.clear(),
             |blocks| drop(blocks.remove(1)),
@@ -212,6 +218,7 @@ mod tests {
             proven.check_extends(&blocks[1..], &foreign),
             Err(Rejection::Fork(_))
         ));
+
         drop(foreign);
         assert!(other.parts_of(0).ledger.fork().unwrap().contains("block 1"));
         assert_eq!(ledger.fork(), None);

@@ -37,6 +37,7 @@ impl EmptyValidator {
         }
         .validate()?;
         init(&config, InitOptions::default())?;
+
         let key = KeyFile::load(&config.raw.key)?;
         let parts = open(&config, &real_disks(&config.raw.data_dir), &key, genesis)?.parts;
         let peers = Peers::bind(
@@ -47,6 +48,7 @@ impl EmptyValidator {
             Arc::default(),
         )?;
         let api = Api::new(&config.raw, &key, parts.rpc(peers, parts.reader(None)));
+
         Ok(Self {
             api,
             ledger: parts.ledger.clone(),

@@ -31,6 +31,7 @@ pub fn execute_blocks(
     };
     let writes = genesis.writes(&state)?;
     apply(&mut state, writes);
+
     let started = Instant::now();
     let mut count = 0;
     for stored in blocks {
@@ -43,6 +44,7 @@ pub fn execute_blocks(
             }
             transactions.extend(read_batch(&batch.payload)?);
         }
+
         let header = &stored.header;
         let sequence = header.sequence;
         let epoch = header.epoch;
@@ -61,11 +63,13 @@ pub fn execute_blocks(
                 transactions,
             },
         )?;
+
         if executed.header != *header {
             return Err(format!("executing block {sequence} produced a different header").into());
         }
         apply(&mut state, executed.writes);
         count += u64::from(header.count);
     }
+
     Ok((count, started.elapsed()))
 }

@@ -42,6 +42,7 @@ pub async fn run_with_opaque_load(
         let parts = parts.await?.upgrade().ok_or("the validator has stopped")?;
         load(&parts, under_way.max(ENVELOPES_PER_BATCH), ordered).await
     });
+
     tokio::select! {
         ended = running => Ok(ended?),
         ended = loading => ended?,
@@ -64,6 +65,7 @@ async fn load(parts: &Parts, under_way: usize, ordered: fn(Duration)) -> Outcome
                 }
             }
         }
+
         heights.changed().await?;
         while let Some((since, _)) =
             open.pop_front_if(|(_, id)| matches!(parts.mempool.find(id), Some((_, Some(_)))))

@@ -38,6 +38,7 @@ impl SnapshotTrial {
         let snapshots = Arc::new(Snapshots::open(&directory.join("snapshots"), 1)?);
         let disk = Arc::new(RealDisk::open(directory.join("blocks"))?);
         let blocks = BlockLog::open(directory, disk, &genesis.id(), || None::<Empty<Digest>>)?;
+
         let store = Box::new(Buffered::new(LsmStore::create_anew(
             &directory.join("state"),
         )?));
@@ -48,6 +49,7 @@ impl SnapshotTrial {
             }
             Ok(())
         })?;
+
         let before = state.head().clone();
         let none = Digest([0; 32]);
         let header = Header {
@@ -62,6 +64,7 @@ impl SnapshotTrial {
             writes: none,
         };
         let digest = state.add(&header, Writes::new(), true)?;
+
         let epoch = header.epoch;
         let sequence = header.sequence;
         let vote = Vote {
@@ -77,6 +80,7 @@ impl SnapshotTrial {
             signatures: Vec::new(),
         })?;
         blocks.restart_after(sequence, [before.hash, header.hash()].iter().map(leaf))?;
+
         Ok(Self {
             genesis,
             state,
@@ -94,6 +98,7 @@ impl SnapshotTrial {
                 .ok_or("the state has no stable checkpoint")?,
             &self.blocks,
         )?;
+
         let snapshot = self
             .snapshots
             .newest()
@@ -104,11 +109,12 @@ impl SnapshotTrial {
             .collect())
     }
 
-    /// Rebuilds the state from the snapshot in `directory`, which receives the new state database. Every part
-    /// is verified.
+    /// Rebuilds the state from the snapshot into a new state database in `directory`. Every part is
+    /// verified.
     pub fn restore(&self, directory: &Path) -> Outcome<()> {
         let store = Box::new(Buffered::new(LsmStore::create_anew(directory)?));
         let mut state = LedgerState::open(store, (&self.genesis, &Default::default()), |_| Ok(()))?;
+
         let snapshot = self
             .snapshots
             .newest()

@@ -13,16 +13,19 @@ async fn a_wiped_validator_rejoins() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..10).await;
+
     chain.stop(2).await;
     std::fs::remove_dir_all(chain.data(2)).unwrap();
     init(&chain.configs[2], InitOptions::default()).unwrap();
     chain.start(2);
+
     let rejoined = |s: &StatusView| s.state == "active" && s.epoch == 1;
     chain.wait(2, "it votes again", rejoined).await;
     chain.put(2, 10..15).await;
     for i in 0..4 {
         chain.wait(i, "all are in the new epoch", rejoined).await;
     }
+
     for i in 0..4 {
         chain.stop(i).await;
         // The state database and the indexes are rebuilt from the blocks, including the proof of the
@@ -31,6 +34,7 @@ async fn a_wiped_validator_rejoins() {
             std::fs::remove_dir_all(chain.data(i).join(view)).unwrap();
         }
     }
+
     (0..4).for_each(|i| chain.start(i));
     chain.put(1, 15..18).await;
     let client = chain.client(3).await;
@@ -39,6 +43,7 @@ async fn a_wiped_validator_rejoins() {
         .follow_history(user, PlaceView::default())
         .await
         .unwrap();
+
     for nonce in 0..18 {
         let entry = tokio::time::timeout(LONG, history.next())
             .await
@@ -53,6 +58,7 @@ async fn a_wiped_validator_rejoins() {
             nonce
         );
     }
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -64,11 +70,13 @@ async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..10).await;
+
     chain.stop(2).await;
     let segment = chain.data(2).join("votes/0000000000.seg");
     let mut bytes = std::fs::read(&segment).unwrap();
     bytes[100] ^= 1;
     std::fs::write(&segment, bytes).unwrap();
+
     chain.start(2);
     chain
         .wait(2, "it votes again", |s| s.state == "active" && s.epoch == 1)
@@ -78,6 +86,7 @@ async fn a_validator_with_a_damaged_log_of_votes_rejoins() {
         "the damaged log is kept for inquiry"
     );
     chain.put(2, 10..12).await;
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -97,11 +106,14 @@ fn foreign_or_copied_vote_log_is_treated_as_lost() {
         .unwrap();
         opened.votes.durable().amnesia.is_some()
     };
+
     assert_eq!([0, 1, 2, 0, 1, 2].map(has_forgotten), [false; 6]);
+
     let votes = |i: usize| chain.data(i).join("votes");
     std::fs::remove_dir_all(votes(1)).unwrap();
     std::fs::rename(votes(0), votes(1)).unwrap();
     assert!(has_forgotten(1), "the log is another validator's");
+
     let copy = chain.root.path().join("copy");
     std::fs::rename(votes(2), &copy).unwrap();
     std::fs::remove_dir_all(chain.data(2)).unwrap();
@@ -117,6 +129,7 @@ async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
+
     let key = KeyFile::load(&chain.configs[2].raw.key).unwrap();
     let until = wmall_runtime::clock::now_ms() + 60_000;
     let act = duties::Act::Rejoin { nonce: Nonce(7) };
@@ -133,6 +146,7 @@ async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
         .submit(vec![Bytes(encode(&rejoin))])
         .await
         .unwrap();
+
     let ended = tokio::time::timeout(LONG, chain.running[2].take().unwrap().task)
         .await
         .unwrap()
@@ -141,6 +155,7 @@ async fn a_validator_stops_when_another_process_rejoins_with_its_key() {
         matches!(&ended, Err(RunError::TwoVoices(why)) if why.contains("rejoins")),
         "{ended:?}"
     );
+
     for i in [0, 1, 3] {
         chain.stop(i).await;
     }

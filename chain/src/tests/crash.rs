@@ -68,6 +68,7 @@ impl Chain {
             {
                 return true;
             }
+
             assert!(
                 tokio::time::Instant::now() < deadline,
                 "it neither votes nor ends"
@@ -93,6 +94,7 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
     // The others can make progress without validator 3, so wait for it. Another test covers disk failures
     // while the logs are opened.
     chain.wait(3, "it has begun", |s| s.state == "active").await;
+
     let kinds = [
         (Fault::PowerCut, Crash::Tear),
         (Fault::IoError, Crash::Drop),
@@ -111,8 +113,10 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
             chain.put(round as usize % 3, nonce..nonce + 2).await;
             nonce += 2;
         }
+
         let ended = chain.running[3].take().unwrap().task.await.unwrap();
         assert!(matches!(ended, Err(RunError::Write { .. })), "{ended:?}");
+
         disk = disk.crash(crash, round);
         chain.disks[3] = Some(disk.clone());
         if round % 2 == 0 {
@@ -120,6 +124,7 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
             std::fs::remove_dir_all(chain.data(3).join("state")).unwrap();
             std::fs::remove_dir_all(chain.data(3).join("index")).unwrap();
         }
+
         let height = chain
             .wait(0, "the others go on", |_| true)
             .await
@@ -131,11 +136,13 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
             })
             .await;
     }
+
     // No failure lost votes. Otherwise the validator would have had to rejoin in a new epoch.
     chain
         .wait(3, "it is in the first epoch", |s| s.epoch == 0)
         .await;
     chain.put(3, nonce..nonce + 3).await;
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -154,11 +161,13 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..5).await;
     chain.stop(3).await;
+
     let mut nonce = 5;
     while chain.wait(0, "some blocks", |_| true).await.final_height < SNAPSHOT {
         chain.put(0, nonce..nonce + 3).await;
         nonce += 3;
     }
+
     for i in 0..3 {
         let is_index =
             |file: std::fs::DirEntry| file.path().extension().is_some_and(|name| name == "index");
@@ -169,12 +178,15 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         };
         chain.wait(i, "a snapshot", |_| files().any(is_index)).await;
     }
+
     chain.put(0, nonce..nonce + 3).await;
     nonce += 3;
     let height = chain.wait(0, "some blocks", |_| true).await.final_height;
+
     std::fs::remove_dir_all(chain.data(3)).unwrap();
     init(&chain.configs[3], InitOptions::default()).unwrap();
     (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
+
     let mut disk = SimDisk::new();
     let mut round = 0;
     loop {
@@ -187,7 +199,8 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
             if disk.operations() < cut {
                 break;
             }
-            // The power failed just as it came back, and it may not have noticed yet.
+            // The power failed just as the validator became active, and the validator may not have
+            // noticed yet.
             let running = chain.running[3].take().unwrap();
             running.shutdown.request();
             let _ = running.task.await.unwrap();
@@ -200,9 +213,11 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
                 .unwrap()
                 .unwrap_err();
         }
+
         disk = disk.crash(Crash::Tear, round);
         round += 1;
     }
+
     assert!(
         round > 3,
         "it was back before the power failed for the {round}th time"
@@ -216,6 +231,7 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     assert!(parts > 0, "it did not begin with a snapshot");
     let lies = end_lying(&chain);
     assert!(lies.is_superset(&["file", "snapshot"].into()), "{lies:?}");
+
     chain.put(3, nonce..nonce + 2).await;
     chain.stop_all().await;
 }

@@ -10,6 +10,7 @@ async fn only_listed_followers_read_and_relay() {
     chain.allow(listed);
     (0..6).for_each(|i| chain.start(i));
     chain.put(listed, 0..2).await;
+
     let status = chain
         .wait(0, "a follower is connected", |s| !s.followers.is_empty())
         .await;
@@ -18,7 +19,9 @@ async fn only_listed_followers_read_and_relay() {
         (status.followers, status.followers_open),
         (vec![key(listed)], false)
     );
+
     let outside = chain.wait(follower, "it answers", |_| true).await;
     assert_eq!((outside.height, outside.connected), (0, 0));
+
     chain.stop_all().await;
 }

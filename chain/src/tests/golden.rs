@@ -77,6 +77,7 @@ impl Golden {
             payload: join_batch(part),
         };
         let stored: Vec<StoredBatch> = batches.iter().map(store).collect();
+
         let proposal = Proposal {
             epoch: opened.votes.durable().set.epoch(),
             sequence,
@@ -90,6 +91,7 @@ impl Golden {
                 .map(|batch| Batch::digest_of(&batch.origin, &batch.payload))
                 .collect(),
         };
+
         let decode = |batch: &StoredBatch| (batch.origin, decode_batch(&batch.payload).unwrap());
         let batches = stored.iter().map(decode).collect();
         let added = opened
@@ -116,6 +118,7 @@ fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Resul
         signers: vec![0b111],
         signatures: vec![[0; 64]; 3],
     };
+
     let mut records = vec![Record::Stable(certificate.clone())];
     let next = opened
         .parts
@@ -133,6 +136,7 @@ fn make_stable(opened: &mut Opened, sequence: Sequence, digest: Digest) -> Resul
             rejoins: false,
         });
     }
+
     opened.votes.append_and_wait(&records)?;
     Ok(opened.parts.ledger.state_mut().make_stable(&certificate)?)
 }
@@ -142,10 +146,12 @@ fn golden_chain_reaches_its_last_checkpoint_also_after_rebuilding_the_databases(
     let golden = Golden::new();
     let disk = SimDisk::new();
     let mut executed = Vec::new();
+
     let mut opened = golden.open(&disk).unwrap();
     golden.run(&mut opened, 200, &mut executed).unwrap();
     assert_eq!(Hex::from(executed[199]).to_string(), LAST_CHECKPOINT);
     assert_eq!(opened.votes.durable().set.epoch(), Epoch(2));
+
     drop(opened);
     golden.delete_views();
     let again = golden.open(&disk).unwrap();
@@ -169,17 +175,20 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
     let disk = SimDisk::new();
     let mut executed = Vec::new();
     let last = wanted.len() as u64;
+
     disk.fail_at(operation, Fault::PowerCut);
     // The run fails, unless nothing waits for the failed operation.
     let _ = golden
         .open(&disk)
         .and_then(|mut opened| golden.run(&mut opened, last, &mut executed));
+
     let how = [Crash::Drop, Crash::Tear, Crash::Reorder][operation as usize % 3];
     if operation % 4 < 2 {
         golden.delete_views();
     }
     let place = format!("after a cut at operation {operation}");
     let mut opened = golden.open(&disk.crash(how, operation)).expect(&place);
+
     let low = opened.votes.durable().low();
     assert_eq!(
         (
@@ -195,6 +204,7 @@ fn cut_power_at(operation: u64, wanted: &[Digest]) {
             "block {height} is lost {place}"
         );
     }
+
     executed.truncate(low.0 as usize);
     golden.run(&mut opened, last, &mut executed).expect(&place);
     assert_eq!(executed, wanted, "{place}");
@@ -206,6 +216,7 @@ fn cut_power_in(blocks: RangeInclusive<u64>) {
     let disk = SimDisk::new();
     let mut wanted = Vec::new();
     let mut opened = golden.open(&disk).unwrap();
+
     let before = blocks.start().checked_sub(1).map_or(0, |before| {
         golden.run(&mut opened, before, &mut wanted).unwrap();
         disk.operations()
@@ -215,6 +226,7 @@ fn cut_power_in(blocks: RangeInclusive<u64>) {
     golden
         .run(&mut opened, blocks.end().next_multiple_of(10), &mut wanted)
         .unwrap();
+
     println!("blocks {blocks:?}: the power fails at operations {operations:?}");
     operations.for_each(|operation| cut_power_at(operation, &wanted));
 }

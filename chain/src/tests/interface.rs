@@ -17,14 +17,17 @@ async fn connections_of_users_are_bounded() {
     for _ in 0..crate::rpc::CONNECTIONS {
         all.push(chain.client(0).await);
     }
+
     let mut late = Box::pin(chain.client(0));
     let waited = tokio::time::timeout(Duration::from_secs(1), &mut late).await;
     assert!(
         waited.is_err(),
         "there is room for one more than there should be"
     );
+
     drop(all.pop());
     late.await.status().await.unwrap();
+
     drop(all);
     chain.stop(0).await;
 }
@@ -41,6 +44,7 @@ async fn status_of(address: SocketAddr, headers: &str, length: Option<usize>) ->
         .write_all(format!("POST / HTTP/1.1\r\n{headers}{head}\r\n\r\n{body}").as_bytes())
         .await
         .unwrap();
+
     let mut line = String::new();
     tokio::time::timeout(LONG, stream.read_line(&mut line))
         .await
@@ -55,6 +59,7 @@ async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
     chain.start(0);
     let client = chain.client(0).await;
     let rpc = chain.configs[0].raw.rpc.clone().unwrap();
+
     assert_eq!(
         client
             .submit(vec![chain.record(0); 100])
@@ -63,18 +68,21 @@ async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
             .len(),
         100
     );
+
     let refused = client
         .submit(vec![chain.record(0); 101])
         .await
         .unwrap_err()
         .to_string();
     assert!(refused.contains("100 transactions at most"), "{refused}");
+
     assert_eq!(status_of(rpc.listen, "", None).await, "200");
     assert_eq!(status_of(rpc.listen, "", Some((10 << 20) + 1)).await, "413");
     assert_eq!(
         status_of(rpc.listen, "origin: https://shop.example\r\n", None).await,
         "403"
     );
+
     let rpc = Some(RpcConfig {
         listen: "0.0.0.0:7700".parse().unwrap(),
         ..rpc
@@ -86,6 +94,7 @@ async fn calls_beyond_the_limits_and_pages_in_a_browser_are_refused() {
     .validate()
     .unwrap_err();
     assert!(refused.contains("[rpc.access]"), "{refused}");
+
     chain.stop(0).await;
 }
 
@@ -95,6 +104,7 @@ async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full
     chain.configs[0].raw.pool_transactions = 2;
     chain.start(0);
     let client = chain.client(0).await;
+
     let id = client.submit(vec![chain.record(0)]).await.unwrap()[0]
         .id
         .unwrap();
@@ -102,6 +112,7 @@ async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full
         client.wait(id, Stage::Stored, 60_000).await.unwrap().stage,
         Stage::Stored
     );
+
     let answers = client
         .submit((5..8).map(|nonce| chain.record(nonce)).collect())
         .await
@@ -118,6 +129,7 @@ async fn a_validator_without_a_quorum_stores_transactions_until_its_pool_is_full
             (Some(RefusalCode::PoolFull), Some(500))
         ]
     );
+
     chain.stop(0).await;
 }
 
@@ -126,6 +138,7 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let client = chain.client(0).await;
+
     let replaced = chain.act(
         1,
         Record {
@@ -138,6 +151,7 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
         client.submit(vec![replaced.clone()]).await.unwrap()[0].code,
         None
     );
+
     // Another validator puts both nonces in one batch, so the transaction above never becomes executable
     // here.
     chain
@@ -155,6 +169,7 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
         client.submit(vec![replaced]).await.unwrap()[0].code,
         Some(RefusalCode::NonceUsed)
     );
+
     client.submit(vec![chain.record(5)]).await.unwrap();
     assert_eq!(client.status().await.unwrap().pool, 1);
     let keys = SetKeys {
@@ -166,6 +181,7 @@ async fn a_transaction_leaves_the_pool_once_its_nonce_is_used_or_its_key_is_repl
         .await
         .unwrap();
     chain.wait(0, "the pool is empty", |s| s.pool == 0).await;
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -180,8 +196,10 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     for i in 0..4 {
         chain.stop(i).await;
     }
+
     let readers = || parts.ledger.subscribers();
     wait_until("the validator's own tasks have ended", || readers() == 0).await;
+
     // Subscribe without a socket, whose buffers would hold thousands of blocks. This subscriber buffers only
     // two.
     let peers = Peers::bind(
@@ -198,9 +216,11 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
         parts.rpc(peers, parts.reader(None)),
     )
     .into_rpc();
+
     let call = r#"{"jsonrpc": "2.0", "id": 1, "method": "chain_subscribeBlocks", "params": [3]}"#;
     let (_, mut messages) = methods.raw_json_request(call, 2).await.unwrap();
     wait_until("it is cut off", || messages.len() == 2 && readers() == 0).await;
+
     for wanted in [
         r#""height":3,"#,
         r#""height":4,"#,

@@ -1,4 +1,4 @@
-//! Tests of JSON-RPC as clients in other languages speak it.
+//! Tests of the raw JSON-RPC protocol, as clients in other languages use it.
 
 use serde_json::{Value, json};
 use soketto::handshake::{Client, ServerResponse};
@@ -10,13 +10,14 @@ use wmall_ledger::{AccountId, AssetId, Body};
 
 use super::*;
 
-/// Returns the head and the body of the response.
+/// Sends an HTTP POST, and returns the response's head and JSON body.
 async fn post(address: SocketAddr, headers: &str, body: &Value) -> (String, Value) {
     let body = body.to_string();
     let mut response = String::new();
     let head = format!(
         "host: {address}\r\nconnection: close\r\ncontent-type: application/json\r\n{headers}"
     );
+
     let mut stream = TcpStream::connect(address).await.unwrap();
     let request = format!(
         "POST / HTTP/1.1\r\n{head}content-length: {}\r\n\r\n{body}",
@@ -24,6 +25,7 @@ async fn post(address: SocketAddr, headers: &str, body: &Value) -> (String, Valu
     );
     stream.write_all(request.as_bytes()).await.unwrap();
     stream.read_to_string(&mut response).await.unwrap();
+
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (
         head.into(),
@@ -47,6 +49,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
     (0..4).for_each(|i| chain.start(i));
     let client = chain.client(0).await;
     let address = chain.rpc(0);
+
     let payee = AccountId([7; 32]);
     let issue = Act::Issue {
         asset: AssetId(0),
@@ -61,6 +64,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
             payload: vec![],
         },
     );
+
     let sent = client
         .submit(vec![chain.act(0, issue), chain.record(5), unknown])
         .await
@@ -87,6 +91,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
         7,
     ]);
     let (_, all) = post(address, "", &batch).await;
+
     let each = |pointer: &str| {
         Value::from_iter(
             all.as_array()
@@ -113,6 +118,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
         "9007199254740993"
     );
     assert_eq!(all[5]["error"]["data"]["state"], "pending");
+
     for only_notifications in [json!([notification]), notification.clone()] {
         assert!(
             post(address, "", &only_notifications)
@@ -121,10 +127,12 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
                 .contains(" 204 ")
         );
     }
+
     assert_eq!(
         post(address, "", &json!(vec![notification; 101])).await.1["error"]["code"],
         -32010
     );
+
     let (head, report) = post(
         address,
         "origin: https://shop.example\r\n",
@@ -155,6 +163,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
             &call(1, &method["name"].as_str().unwrap()[6..], named),
         )
         .await;
+
         let is_listed = |error: &Value| {
             method["errors"]
                 .as_array()
@@ -185,6 +194,7 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
         handshake.set_headers(&headers).handshake().await.unwrap(),
         ServerResponse::Accepted { .. }
     ));
+
     let (mut sender, mut receiver) = handshake.into_builder().finish();
     sender
         .send_text(call(-7, "subscribeBlocks", json!([1])).to_string())
@@ -200,5 +210,6 @@ async fn batches_ids_notifications_and_decoded_values_follow_the_document() {
             Some(&json!(wanted))
         );
     }
+
     chain.stop_all().await;
 }

@@ -23,6 +23,7 @@ async fn liar(
         .build(format!("ws://{validator}"))
         .await
         .unwrap();
+
     let mut calls = RpcModule::new((client, edit));
     for method in wmall_chain_api::openrpc()["methods"].as_array().unwrap() {
         let name: &'static str = method["name"].as_str().unwrap().to_string().leak();
@@ -39,6 +40,7 @@ async fn liar(
         });
         registered.unwrap();
     }
+
     serve(calls).await
 }
 
@@ -47,6 +49,7 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
+
     // The liar forwards each transaction, claims that its nonce is already used, and later denies knowing it.
     let (lying, _server) = liar(chain.rpc(0), |name, response| match name {
         "chain_submit" => Ok(json!([{ "refused": "nonce 0 is used", "code": "nonce_used" }])),
@@ -57,6 +60,7 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
         _ => response,
     })
     .await;
+
     let payee = AccountId([7; 32]);
     let home = usize::from(chain.user.account().0[0]) % 3;
     let pay = || {
@@ -70,11 +74,13 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
     let reader = chain.sdk(&validators, LONG);
     let alone = chain.sdk(&[lying], Duration::from_secs(3));
     validators.rotate_right(home);
+
     let paid = chain
         .sdk(&validators, LONG)
         .act(&chain.user, pay())
         .await
         .unwrap();
+
     let doubt = alone
         .execute(&chain.user, pay(), Stage::Final)
         .await
@@ -89,6 +95,7 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
             .await
             .unwrap();
     }
+
     assert_eq!(reader.holdings(&payee).await.unwrap().0[0].balance, 10);
     assert_eq!(reader.block(Some(1)).await.unwrap().height, 1);
     let id = paid.receipt.id.into();
@@ -96,9 +103,11 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
         reader.transaction_status(id).await.unwrap().state,
         TransactionState::Final
     );
+
     assert!(alone.holdings(&payee).await.unwrap_err().is_unconfirmed());
     assert!(alone.block(Some(1)).await.unwrap_err().is_unconfirmed());
     assert!(alone.receipt(id).await.unwrap_err().is_unconfirmed());
+
     assert!(matches!(
         reader.block(Some(1 << 40)).await,
         Err(ChainError::NotFound(_))
@@ -107,6 +116,7 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
         reader.receipt(Hex([0; 32])).await,
         Err(ChainError::NotFound(_))
     ));
+
     let follower = Chain::new(4);
     assert!(
         follower
@@ -116,6 +126,7 @@ async fn one_liar_neither_hides_a_payment_nor_has_it_made_twice() {
             .unwrap_err()
             .is_other_chain()
     );
+
     chain.stop_all().await;
 }
 
@@ -124,6 +135,7 @@ async fn proof_from_an_ended_epoch_is_rejected_also_by_a_later_process() {
     let mut chain = Chain::with(4, |file| file.parameters.checkpoint_interval = 2);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..1).await;
+
     let account = chain.user.account();
     let old = json!(
         chain
@@ -141,6 +153,7 @@ async fn proof_from_an_ended_epoch_is_rejected_also_by_a_later_process() {
         }
     };
     let (retired, _server) = liar(chain.rpc(0), replay).await;
+
     let file = chain.root.path().join("epochs");
     let client = |validators: &[SocketAddr]| chain.sdk(validators, LONG).with_epoch_file(&file);
     let (_, before) = client(&[retired]).holdings(&account).await.unwrap();
@@ -163,6 +176,7 @@ async fn proof_from_an_ended_epoch_is_rejected_also_by_a_later_process() {
         .await;
     chain.wait(0, "the next epoch", |s| s.epoch == 1).await;
     chain.put(0, 1..2).await;
+
     client(&[chain.rpc(0)]).holdings(&account).await.unwrap();
     let rejected = client(&[retired]).holdings(&account).await.unwrap_err();
     assert!(
@@ -179,7 +193,9 @@ async fn proof_from_an_ended_epoch_is_rejected_also_by_a_later_process() {
             .1
             > before
     );
+
     std::fs::write(&file, b"damaged").unwrap();
     client(&[chain.rpc(0)]).holdings(&account).await.unwrap();
+
     chain.stop_all().await;
 }

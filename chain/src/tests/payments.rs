@@ -18,6 +18,7 @@ fn transfer(to: AccountId, units: u64) -> Body {
 async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved() {
     let mut chain = Chain::with(4, |file| file.parameters.checkpoint_interval = 2);
     (0..4).for_each(|i| chain.start(i));
+
     let fees = FeeRule {
         base: 10,
         ..FeeRule::FREE
@@ -28,6 +29,7 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
         ..Parameters::default()
     };
     chain.decide(0, council::Act::Parameters(parameters)).await;
+
     let keys = chain
         .genesis
         .validators
@@ -46,6 +48,7 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
     for i in 0..4 {
         chain.wait(i, "the next epoch", |s| s.epoch == 1).await;
     }
+
     let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG);
     let poor = KeyFile::generate().unwrap();
     let funded = sdk
@@ -74,6 +77,7 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
             ..unsigned
         })))
     };
+
     let responses = chain
         .client(0)
         .await
@@ -83,6 +87,7 @@ async fn fees_apply_from_the_start_of_their_epoch_and_pending_ones_are_reserved(
     let codes: Vec<_> = responses.iter().map(|response| response.code).collect();
     assert_eq!(codes, [None, None, Some(RefusalCode::CannotPay)]);
     assert!(responses[2].retry_after_ms.is_some());
+
     chain.stop_all().await;
 }
 
@@ -93,6 +98,7 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
     chain.put(3, 0..1).await;
     let sdk = chain.sdk(&[0, 1, 2, 3].map(|i| chain.rpc(i)), LONG);
     let holder = chain.client(3).await;
+
     let now = wmall_runtime::clock::now_ms();
     let mut ids = Vec::new();
     // Both wait for an earlier nonce.
@@ -113,11 +119,13 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
                 .unwrap(),
         );
     }
+
     let pending = sdk.transaction_status(ids[0]).await.unwrap();
     assert_eq!(
         (pending.state, pending.valid_until_ms),
         (TransactionState::Pending, Some(now + 600_000))
     );
+
     chain.put(0, 1..3).await;
     let deadline = tokio::time::Instant::now() + LONG;
     for (id, state) in ids
@@ -138,6 +146,7 @@ async fn transaction_is_reported_as_pending_dropped_or_expired_by_whichever_vali
             state == TransactionState::Dropped
         );
     }
+
     chain.stop_all().await;
 }
 
@@ -150,9 +159,11 @@ async fn transfer_to_a_mistyped_id_appears_in_the_statement_of_the_account_that_
     mistyped.0[31] = 8;
     let sdk = chain.sdk(&[chain.rpc(0)], LONG);
     chain.wait(0, "it votes", |s| s.state == "active").await;
+
     for (to, units) in [(owner, 5), (mistyped, 3)] {
         sdk.act(&chain.user, transfer(to, units)).await.unwrap();
     }
+
     assert_eq!(sdk.holdings(&owner).await.unwrap().0[0].balance, 8);
     assert_eq!(sdk.statement(&owner, AssetId(0)).await.unwrap().0.len(), 2);
     let history = sdk
@@ -160,6 +171,7 @@ async fn transfer_to_a_mistyped_id_appears_in_the_statement_of_the_account_that_
         .await
         .unwrap();
     assert_eq!(history.entries.len(), 2);
+
     chain.stop_all().await;
 }
 

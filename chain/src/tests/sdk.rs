@@ -46,13 +46,14 @@ async fn stalled(status: &StatusView, after: Duration) -> (SocketAddr, ServerHan
     serve(calls).await
 }
 
-/// Starts a proxy for a validator that simulates a lagging index: the first `questions` history requests
-/// return nothing.
+/// Starts a proxy for a validator that simulates a lagging index: the first `questions` history
+/// requests return nothing.
 async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHandle) {
     let client = WsClientBuilder::default()
         .build(format!("ws://{validator}"))
         .await
         .unwrap();
+
     let mut calls = RpcModule::new((client, AtomicU32::new(0)));
     for name in [
         "chain_status",
@@ -69,6 +70,7 @@ async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHa
             if name == "chain_history" && asked.fetch_add(1, Ordering::Relaxed) < questions {
                 return Ok(json!({ "entries": [], "next": params[1] }));
             }
+
             client
                 .request(name, params)
                 .await
@@ -79,6 +81,7 @@ async fn lagging(validator: SocketAddr, questions: u32) -> (SocketAddr, ServerHa
         });
         registered.unwrap();
     }
+
     serve(calls).await
 }
 
@@ -87,16 +90,20 @@ async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     let status = chain.wait(0, "it votes", |s| s.state == "active").await;
+
     let (silent, _first) = stalled(&status, Duration::MAX).await;
     let (taking, _second) = stalled(&status, Duration::ZERO).await;
-    // Too slow if there are other validators to try, but the SDK waits for it if it is the last.
+    // The SDK skips a validator this slow if there are others to try, but waits for it if it is the
+    // last.
     let (slow, _third) = stalled(&status, Duration::from_secs(6)).await;
+
     let transaction: Transaction = decode(&chain.record(0).0).unwrap();
     let mut validators = [silent, taking, chain.rpc(0)];
     validators.rotate_right(usize::from(chain.user.account().0[0]) % 3);
     let patient = chain.sdk(&validators, LONG);
     let alone = chain.sdk(&[taking], Duration::from_secs(1));
     let last = chain.sdk(&[slow], Duration::from_secs(11));
+
     let (proven, open, late, connected) = tokio::join!(
         patient.send(&transaction),
         alone.send(&transaction),
@@ -112,6 +119,7 @@ async fn send_bypasses_stalled_validators_and_never_reports_a_false_failure() {
         );
     }
     connected.unwrap();
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -124,17 +132,20 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
         config.raw.rpc.as_mut().unwrap().index_blocks = blocks;
     }
     (0..4).for_each(|i| chain.start(i));
+
     let mut nonce = 0;
     while chain.wait(1, "it answers", |_| true).await.first_indexed == Some(1) {
         chain.put(2, nonce..nonce + 1).await;
         nonce += 1;
     }
+
     let all = chain.sdk(&[0, 1, 2].map(|i| chain.rpc(i)), LONG);
     let history = all
         .history(Subject::Topic("t".into()), PlaceView::default(), 1)
         .await
         .unwrap();
     assert_eq!(history.entries.len(), 1);
+
     let (lagging, _relay) = lagging(chain.rpc(1), 4).await;
     let short = chain.sdk(&[chain.rpc(0), lagging], LONG);
     let file = chain.root.path().join("file");
@@ -148,6 +159,7 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
             .sent,
         1
     );
+
     // The first validator has no index, and has not finalised the blocks that the second one's index reports.
     let earlier = StatusView {
         final_height: 1,
@@ -157,6 +169,7 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
     let reader = chain.sdk(&[unproving, chain.rpc(1)], LONG);
     let checked = reader.check_ingested(&file).await.unwrap();
     assert_eq!(checked.parts, 1);
+
     let (_, last) = checked.blocks.unwrap();
     assert_eq!(
         reader
@@ -167,6 +180,7 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
         1
     );
     reader.export(last).await.unwrap();
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -177,6 +191,7 @@ async fn throttled(validator: SocketAddr) -> SocketAddr {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
+
     tokio::spawn(async move {
         loop {
             let (mut requests, mut client) = listener.accept().await.unwrap().0.into_split();
@@ -195,6 +210,7 @@ async fn throttled(validator: SocketAddr) -> SocketAddr {
             });
         }
     });
+
     address
 }
 
@@ -202,6 +218,7 @@ async fn throttled(validator: SocketAddr) -> SocketAddr {
 async fn a_block_that_takes_longer_than_the_timeout_is_exported() {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
+
     let client = chain.client(0).await;
     let record = chain.act(
         0,
@@ -218,6 +235,7 @@ async fn a_block_that_takes_longer_than_the_timeout_is_exported() {
         .unwrap()
         .height
         .unwrap();
+
     let slow = throttled(chain.rpc(0)).await;
     let (found, _) = chain
         .sdk(&[slow], Duration::from_millis(100))
@@ -225,6 +243,7 @@ async fn a_block_that_takes_longer_than_the_timeout_is_exported() {
         .await
         .unwrap();
     assert!(encode(&found.block).len() > 60_000);
+
     for i in 0..4 {
         chain.stop(i).await;
     }

@@ -27,16 +27,19 @@ async fn a_successor_goes_on_with_the_last_state() {
             s.final_height > 0
         })
         .await;
+
     let config = chain.configs[1].clone();
     let running = tokio::task::spawn_blocking(move || take_snapshot(&config))
         .await
         .unwrap()
         .unwrap();
     assert!(running.0 > 0, "it is taken while the chain goes on");
+
     for i in 0..4 {
         chain.stop(i).await;
     }
     assert!(chain.parts_of(1).ledger.snapshots.at(running).is_some());
+
     // Simulate a power failure after a snapshot was fetched and before its state was built.
     let data = chain.data(1);
     for lost in [
@@ -48,6 +51,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     ] {
         std::fs::remove_dir_all(data.join(lost)).unwrap();
     }
+
     let there = chain.parts_of(1);
     assert_eq!(
         (
@@ -57,6 +61,7 @@ async fn a_successor_goes_on_with_the_last_state() {
         (running, running.next())
     );
     drop(there);
+
     let holdings = {
         let parts = chain.parts_of(0);
         parts
@@ -65,6 +70,7 @@ async fn a_successor_goes_on_with_the_last_state() {
             .holdings(&chain.user.account(), None, 9)
             .unwrap()
     };
+
     let taken = take_snapshot(&chain.configs[0]).unwrap();
     assert!(taken.0 > 0);
     assert_eq!(
@@ -73,6 +79,7 @@ async fn a_successor_goes_on_with_the_last_state() {
         "once is enough"
     );
     assert!(!holdings.is_empty());
+
     let old = chain.genesis.clone();
     let directory = chain.root.path().join("successor");
     let predecessor = succeed(&old, &chain.data(0).join("snapshots"), &directory).unwrap();
@@ -88,6 +95,7 @@ async fn a_successor_goes_on_with_the_last_state() {
         )
         .is_err()
     );
+
     let predecessor = PredecessorEntry {
         chain: Hex(predecessor.chain),
         checkpoint: Hex(predecessor.checkpoint),
@@ -99,6 +107,7 @@ async fn a_successor_goes_on_with_the_last_state() {
         ..first_chain(&chain.user)
     };
     files.create(&file).unwrap();
+
     for config in &mut chain.configs {
         std::fs::remove_dir_all(&config.raw.data_dir).unwrap();
         // The old keys would have to rejoin, and there is no running quorum to admit them.
@@ -114,6 +123,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     }
     chain.genesis = files.load().unwrap();
     assert_ne!(chain.genesis.id(), old.id());
+
     let check = |old| check_succession(&chain.genesis, &directory, old);
     assert_eq!(check(None).unwrap(), Some(taken));
     assert_eq!(check(Some(&old)).unwrap(), Some(taken));
@@ -123,6 +133,7 @@ async fn a_successor_goes_on_with_the_last_state() {
     ));
     let first = check_succession(&old, &directory, Some(&old));
     assert!(matches!(first, Err(SuccessionError::NoPredecessor)));
+
     (0..4).for_each(|i| chain.start(i));
     // The account's nonces carry over to the successor.
     chain.put(1, 15..20).await;
@@ -142,6 +153,7 @@ async fn a_successor_goes_on_with_the_last_state() {
         (account.nonces[0], account.holdings[0].balance),
         (20, holdings[0].balance)
     );
+
     for i in 0..4 {
         chain.stop(i).await;
     }
@@ -154,7 +166,8 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_comes_back_from_a_split_snapshot() {
-    // An index has room for few split tables in so small a state, so the parts must hold the largest table.
+    // The index of so small a state has room for only a few splits, so a part must be able to hold
+    // the largest table.
     take_fetch_and_load(Some(1400)).await;
 }
 
@@ -166,11 +179,13 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     for i in 0..4 {
         chain.stop(i).await;
     }
+
     let parts = chain.parts_of(0);
     let directory = tempfile::tempdir().unwrap();
     let mut snapshots = Snapshots::open(directory.path(), 10).unwrap();
     snapshots.part_bytes = part_bytes.unwrap_or(snapshots.part_bytes);
     let snapshots = Arc::new(snapshots);
+
     let stable = parts.ledger.state().stable().cloned().unwrap();
     let sequence = stable.checkpoint.sequence;
     assert!(snapshots.is_due(sequence) && sequence.0 >= 10);
@@ -183,6 +198,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     let theirs = Arc::new(Snapshots::open(there.path(), 10).unwrap());
     let offered = (*snapshots.newest().unwrap()).clone();
     assert_eq!(offered.index.parts.len() > 1, part_bytes.is_some());
+
     let mut forged = offered.clone();
     forged.index.parts[0].root.0[0] ^= 1;
     assert!(
@@ -190,6 +206,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
             .await
             .is_err()
     );
+
     let mut fetching = Fetching::begin(theirs.clone(), offered, parts.ledger.client.clone())
         .await
         .unwrap();
@@ -201,11 +218,13 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         first.file,
         "it is still to come"
     );
+
     while let Some(next) = fetching.next() {
         std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
         fetching.written().await.unwrap();
     }
     let snapshot = fetching.finish().await.unwrap();
+
     // A forged index has valid roots, but swaps the ids of files that are already present. The valid files
     // must survive.
     let mut forged = (*snapshot).clone();
@@ -216,6 +235,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     let next = fetching.next().expect("its files do not count as fetched");
     std::fs::copy(snapshots.path(&next.file), next.path).unwrap();
     assert!(fetching.written().await.is_err());
+
     let mut state = LedgerState::open(
         Box::new(MemoryStore::default()),
         (&chain.genesis, &Default::default()),
@@ -245,6 +265,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         theirs.newest_history()
     })
     .unwrap();
+
     let prove = |blocks: &BlockLog, height: u64| {
         let hash = parts
             .ledger
@@ -265,6 +286,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
     };
     (1..=sequence.0).for_each(|height| prove(&blocks, height));
 
+    // A pruned block can still be proven.
     assert_eq!(parts.ledger.blocks.first(), Sequence(1));
     let hash = parts
         .ledger
@@ -274,6 +296,7 @@ async fn take_fetch_and_load(part_bytes: Option<usize>) {
         .unwrap()
         .header
         .hash();
+
     parts.ledger.blocks.prune(Sequence(5)).unwrap();
     assert_eq!(
         (
@@ -327,6 +350,7 @@ async fn state_past_its_stable_checkpoint_is_neither_proven_nor_copied() {
     for i in 1..4 {
         chain.stop(i).await;
     }
+
     let client = chain.client(0).await;
     let user = chain.user.account().into();
     assert!(client.account_proof(user).await.is_ok());

@@ -1,4 +1,4 @@
-//! Injects the counters into one function.
+//! Injects metering instructions (the step, stack and memory counters) into one function.
 //!
 //! An instruction can run again only after a call or a branch to a loop. A function therefore pays on entry for all its
 //! instructions outside loops, and a loop pays likewise in each iteration. A branch that is not taken costs its steps
@@ -9,17 +9,18 @@ use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
 
 use crate::limits::{FRAME, InvalidCode, MAX_STACK, PAGE_STEPS, at_most};
 
-/// The steps of the injected instructions.
+/// Cost in steps of the instructions injected at a function's entry, and in each loop iteration.
 const ENTRY_STEPS: u64 = 32;
 const LOOP_STEPS: u64 = 8;
 
-/// The indexes of the injected globals, and the module's limit of memory.
+/// The indexes of the injected globals, and the module's memory limit.
 #[derive(Clone, Copy)]
 pub(crate) struct Counters {
-    /// The steps that are left.
+    /// The global that holds the remaining steps.
     pub(crate) steps: u32,
+    /// The global that holds the total size of the active stack frames.
     pub(crate) stack: u32,
-    /// Holds an operand while it is charged.
+    /// A scratch global that holds an operand while its cost is charged.
     pub(crate) operand: u32,
     pub(crate) max_pages: u64,
 }
@@ -28,8 +29,11 @@ pub(crate) struct Counters {
 enum Edit {
     /// Charges the region with this index.
     Charge(usize),
+    /// Charges a `memory.copy` or `memory.fill` by its length.
     Bulk,
+    /// Checks the memory limit and charges a `memory.grow`.
     Grow,
+    /// Releases the function's stack frame.
     Leave,
 }
 
@@ -78,7 +82,8 @@ fn trap_if(code: &mut InstructionSink<'_>) {
 }
 
 impl Counters {
-    /// Subtracts the operand from the counter's value below it.
+    /// Emits code that pops a cost and the remaining steps, stores their difference in the step
+    /// counter, and traps if it is negative.
     fn deduct(self, code: &mut InstructionSink<'_>) {
         trap_if(
             code.i64_sub()
@@ -100,6 +105,8 @@ impl Counters {
             .global_set(self.stack);
     }
 
+    /// Emits code that charges one step per 8 bytes of the length operand, and leaves the operand
+    /// on the stack.
     fn charge_length(self, code: &mut InstructionSink<'_>) {
         code.global_set(self.operand).global_get(self.operand);
         self.deduct(
@@ -111,7 +118,8 @@ impl Counters {
         );
     }
 
-    /// Traps at the limit, so that a contract never sees an allocation fail.
+    /// Emits code that charges for the pages of a `memory.grow`. The code traps above the memory
+    /// limit, so that a contract never sees an allocation fail.
     fn charge_pages(self, code: &mut InstructionSink<'_>) {
         code.global_set(self.operand).global_get(self.operand);
         trap_if(
@@ -121,6 +129,7 @@ impl Counters {
                 .i32_sub()
                 .i32_gt_u(),
         );
+
         code.global_get(self.steps)
             .global_get(self.operand)
             .i64_extend_i32_u();
@@ -145,6 +154,7 @@ impl Counters {
             )?;
             validator.define_locals(body.range().start, count, kind)?;
         }
+
         let mut reader = body.get_operators_reader()?;
         let mut copied = reader.original_position();
         // The steps of the function and of each loop, and the region that each open block belongs to.
@@ -152,9 +162,11 @@ impl Counters {
         let mut open = Vec::new();
         let mut edits = Vec::new();
         let mut height = 0;
+
         while !reader.eof() {
             let (operator, offset) = reader.read_with_offset()?;
-            // The validator lets some conversions pass in unreachable code.
+            // Reject float conversions by opcode, because the validator accepts some of them in
+            // unreachable code.
             if matches!(module[offset], 0xa8..=0xab | 0xae..=0xbf) {
                 return Err(InvalidCode::Unsupported("floats"));
             }
@@ -162,6 +174,7 @@ impl Counters {
             height = height.max(validator.operand_stack_height());
             at_most(height, 64, "operands on the stack")?;
             at_most(open.len(), 128, "nested blocks")?;
+
             let region = open.last().copied().unwrap_or(0);
             regions[region] += steps_of(&operator)?;
             match operator {
@@ -180,6 +193,7 @@ impl Counters {
                 _ => {}
             }
         }
+
         validator.finish(reader.original_position())?;
         edits.push((body.range().end, Edit::Leave));
 
@@ -195,6 +209,7 @@ impl Counters {
         );
         // The function's own `end` closes this block, so a branch out of the function also releases the frame.
         code.block(result);
+
         for (offset, edit) in edits {
             bytes.extend(&module[copied..offset]);
             copied = offset;
@@ -206,6 +221,7 @@ impl Counters {
                 Edit::Leave => self.move_stack(code, -(frame as i32)),
             }
         }
+
         InstructionSink::new(&mut bytes).end();
         bytes.encode(out);
         Ok(frame)

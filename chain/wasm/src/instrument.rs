@@ -1,6 +1,7 @@
 //! Validates a module, and rewrites it with counters.
 //!
-//! The new globals come after the module's own. The original is validated without them, so it cannot name them.
+//! The injected globals come after the module's own. The original module is validated without them,
+//! so its code cannot access them.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,8 @@ const FEATURES: WasmFeatures = WasmFeatures::MUTABLE_GLOBAL
     .union(WasmFeatures::SIGN_EXTENSION)
     .union(WasmFeatures::BULK_MEMORY);
 const MAX_INSTRUMENTED: u64 = 96 << 10;
-/// The work of loading: for any module, for each byte of its instrumented code, and for each item that it declares.
+/// Work charged for loading a module: a base cost, a cost per byte of instrumented code, and a cost
+/// per declared item.
 const MODULE_WORK: u64 = 1024;
 const BYTE_WORK: u64 = 3;
 const ITEM_WORK: u64 = 32;
@@ -54,6 +56,7 @@ struct Items {
 }
 
 impl Items {
+    /// Counts one more item, and returns the buffer to encode it into.
     fn push(&mut self) -> &mut Vec<u8> {
         self.count += 1;
         &mut self.bytes
@@ -105,6 +108,7 @@ impl Rewriter {
             Payload::DataSection(all) => (all.count(), 1024, "data segments"),
             _ => return Ok(()),
         };
+
         self.done.load_work += ITEM_WORK * u64::from(count);
         at_most(count, max, what)
     }
@@ -171,17 +175,20 @@ impl Rewriter {
                     if !is_method(export.name) || *kind != FuncType::new([], []) {
                         return Err(InvalidCode::Method(format!("{:.64}", export.name)));
                     }
+
                     self.exports
                         .export(export.name, ExportKind::Func, export.index);
                     self.done.methods.push(export.name.into());
                 }
             }
-            // The host calls it, once it has set the counter.
+            // Export the start function, so that the host can call it after setting the step
+            // counter.
             Payload::StartSection { func, .. } => {
                 self.exports.export(START, ExportKind::Func, func)
             }
             _ => {}
         }
+
         Ok(())
     }
 
@@ -201,6 +208,7 @@ impl Rewriter {
         self.exports
             .export(STEPS, ExportKind::Global, self.counters()?.steps);
         self.exports.export(MEMORY, ExportKind::Memory, 0);
+
         for val_type in [I64, I32, I32] {
             let zero = if val_type == I64 {
                 ConstExpr::i64_const(0)
@@ -215,6 +223,7 @@ impl Rewriter {
             .encode(self.globals.push());
             zero.encode(&mut self.globals.bytes);
         }
+
         for id in [SectionId::Custom, SectionId::Start, SectionId::DataCount] {
             sections.remove(&id.into());
         }
@@ -222,6 +231,7 @@ impl Rewriter {
         sections.insert(SectionId::Export.into(), self.exports.section());
         self.done.load_work += MODULE_WORK + BYTE_WORK * self.bodies.bytes.len() as u64;
         sections.insert(SectionId::Code.into(), self.bodies.section());
+
         let mut module = Module::new();
         for (id, data) in &sections {
             module.section(&RawSection { id: *id, data });
@@ -243,11 +253,13 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
     if !Parser::is_core_wasm(code) {
         return Err(InvalidCode::NotWasm);
     }
+
     let mut validator = Validator::new_with_features(FEATURES);
     let mut parser = Parser::new(0);
     parser.set_features(FEATURES);
     let mut rewriter = Rewriter::default();
     let mut sections = BTreeMap::new();
+
     for payload in parser.parse_all(code) {
         let payload = payload?;
         rewriter.count(&payload)?;
@@ -272,6 +284,7 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
                 "bytes of code with its counters",
             )?;
         }
+
         sections.extend(
             payload
                 .as_section()
@@ -279,5 +292,6 @@ pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
         );
         rewriter.read(code, payload)?;
     }
+
     rewriter.finish(sections)
 }

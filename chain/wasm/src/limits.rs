@@ -4,12 +4,13 @@
 pub const MAX_CODE: usize = 48 << 10;
 /// Maximum memory, in pages of 64 KiB.
 pub(crate) const MAX_PAGES: u64 = 64;
-/// Maximum total of the active frames. A frame counts its locals, its deepest operand stack, and [`FRAME`].
+/// Maximum total size of the active stack frames. A frame's size is its number of locals, plus its
+/// deepest operand stack, plus [`FRAME`].
 pub(crate) const MAX_STACK: u32 = 16 << 10;
 pub(crate) const FRAME: u32 = 16;
-/// The steps that make one unit of the ledger's work.
+/// Number of steps in one unit of the ledger's work.
 pub(crate) const STEPS_PER_WORK: u64 = 8;
-/// The steps for a page of new memory.
+/// Steps charged for each new page of memory.
 pub(crate) const PAGE_STEPS: u64 = 16 << 10;
 
 /// Why a module cannot be deployed.
@@ -55,7 +56,7 @@ pub(crate) fn at_most(
     }
 }
 
-/// Whether a text can be the name of a method.
+/// Whether `name` is a valid method name: 1 to 32 ASCII letters, digits or underscores.
 pub fn is_method(name: &str) -> bool {
     (1..=32).contains(&name.len())
         && name

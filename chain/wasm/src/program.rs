@@ -15,7 +15,8 @@ use crate::host::{Function, Host, Stop};
 use crate::instrument::{Instrumented, MEMORY, START, STEPS, instrument};
 use crate::limits::{FRAME, InvalidCode, MAX_STACK, STEPS_PER_WORK};
 
-/// The work of a host function. Each byte of its request and response costs one more unit.
+/// Base work charged for calling a host function. Each byte of its request and response costs one
+/// more unit.
 const HOST_WORK: u64 = 64;
 const MAX_REQUEST: usize = 2048;
 const MAX_CACHED: usize = 128;
@@ -31,13 +32,15 @@ pub struct Program {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Run {
-    /// Whether the method returned. All traps are alike, because engines differ in how they name them.
+    /// Whether the method returned. Traps are not distinguished, because engines name them
+    /// differently.
     pub result: Result<(), Stop>,
     /// The steps that the counters have charged.
     pub steps: u64,
 }
 
-/// Ends the process, as any failed allocation does. Failing the call instead would differ from other validators.
+/// Aborts the process, as any failed allocation does. Failing only the call would make this
+/// validator diverge from the others.
 fn out_of_memory() -> ! {
     std::alloc::handle_alloc_error(std::alloc::Layout::new::<[u8; 1 << 16]>())
 }
@@ -93,8 +96,10 @@ impl ResourceLimiter for Allocations {
     }
 }
 
+/// The host's state during one call of a contract.
 struct Session<'a> {
     host: &'a mut dyn Host,
+    /// The step counter and the memory. `None` until the module is instantiated.
     exports: Option<(Global, Memory)>,
     /// The value to which the host last set the counter.
     granted: i64,
@@ -103,7 +108,8 @@ struct Session<'a> {
     allocations: Allocations,
 }
 
-/// Charges the steps since the last time and `work`, and sets the counter to the rest.
+/// Charges the host for `work` and for the steps used since the previous call, then resets the step
+/// counter to the remaining budget.
 fn settle<'a>(mut store: impl AsContextMut<Data = Session<'a>>, work: u64) -> Result<(), Stop> {
     let mut store = store.as_context_mut();
     let (counter, _) = store.data().exports.ok_or(Stop)?;
@@ -111,6 +117,7 @@ fn settle<'a>(mut store: impl AsContextMut<Data = Session<'a>>, work: u64) -> Re
     let session = store.data_mut();
     let steps = std::mem::replace(&mut session.granted, left).abs_diff(left);
     session.steps += steps;
+
     let granted = session
         .host
         .charge(steps.div_ceil(STEPS_PER_WORK) + work)?
@@ -130,14 +137,16 @@ fn serve(
     length: u32,
 ) -> Result<u32, Stop> {
     settle(&mut caller, HOST_WORK)?;
+
     let (_, memory) = caller.data().exports.ok_or(Stop)?;
     let (memory, session) = memory.data_and_store_mut(&mut caller);
     let buffer = memory
         .get_mut(start as usize..)
         .and_then(|rest| rest.get_mut(..length as usize))
         .ok_or(Stop)?;
+
     if function == Function::Response {
-        // A response is charged once, so it is copied once.
+        // A response is charged only once, so take it to prevent repeated copies.
         buffer.copy_from_slice(
             std::mem::take(&mut session.response)
                 .as_bytes()
@@ -146,6 +155,7 @@ fn serve(
         );
         return Ok(0);
     }
+
     let request = Some(buffer)
         .filter(|bytes| bytes.len() <= MAX_REQUEST)
         .and_then(|bytes| str::from_utf8(bytes).ok());
@@ -153,6 +163,7 @@ fn serve(
     if fields.iter().any(|field| field.contains(char::is_control)) {
         return Err(Stop);
     }
+
     session.response = session.host.call(function, &fields)?;
     let responded = session.response.len() as u32;
     settle(caller, u64::from(length) + u64::from(responded)).map(|()| responded)
@@ -178,12 +189,14 @@ impl Program {
         if let Some(known) = cache().get(&hash) {
             return Ok(known.clone());
         }
+
         // A bug in a parser must not stop every validator.
         let compiled = catch_unwind(|| Self::compile(code));
         let program = Arc::new(
             compiled
                 .map_err(|_| InvalidCode::Unsupported("code on which the compiler fails"))??,
         );
+
         let mut cache = cache();
         if cache.len() == MAX_CACHED {
             // Hashes are uniform, so this evicts a random module.
@@ -205,15 +218,18 @@ impl Program {
     /// As [`instrument`].
     pub fn compile(code: &[u8]) -> Result<Self, InvalidCode> {
         let instrumented = instrument(code)?;
+
         let mut config = Config::default();
         // The stack counter traps long before these limits.
         config
             .set_max_recursion_depth(2 * (MAX_STACK / FRAME) as usize)
             .set_max_stack_height(256 * MAX_STACK as usize);
+
         // An engine never frees code, so each module has its own.
         let engine = Engine::new(config.compilation_mode(CompilationMode::Eager));
         let module = Module::new(&engine, &instrumented.code)
             .map_err(|why| InvalidCode::Malformed(why.to_string()))?;
+
         Ok(Self {
             instrumented,
             module,
@@ -232,6 +248,7 @@ impl Program {
         };
         let mut store = Store::new(self.module.engine(), session);
         store.limiter(|session| &mut session.allocations);
+
         let result = self.run_in(&mut store, method).and(settle(&mut store, 0));
         Run {
             result,
@@ -244,6 +261,7 @@ impl Program {
             Some(TrapCode::OutOfSystemMemory) => out_of_memory(),
             _ => Stop,
         };
+
         let wrap = |function: &Function| Extern::Func(Func::wrap(&mut *store, import(*function)));
         let imports = Vec::from_iter(self.instrumented.imports.iter().map(wrap));
         let instance = Instance::new(&mut *store, &self.module, &imports).map_err(stopped)?;
@@ -251,6 +269,7 @@ impl Program {
             .get_global(&*store, STEPS)
             .zip(instance.get_memory(&*store, MEMORY));
         settle(&mut *store, 0)?;
+
         let method = method
             .map(|name| instance.get_func(&*store, name).ok_or(Stop))
             .transpose()?;

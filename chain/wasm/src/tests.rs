@@ -44,6 +44,7 @@ fn module(functions: &[Code]) -> Vec<u8> {
     let mut types = wasm::TypeSection::new();
     types.ty().function([], [ValType::I32]);
     types.ty().function([], []);
+
     let mut declared = wasm::FunctionSection::new();
     let mut bodies = wasm::CodeSection::new();
     let main = vec![I32Const(0), Call(0), I32Store(WORD)];
@@ -55,6 +56,7 @@ fn module(functions: &[Code]) -> Vec<u8> {
         declared.function((index == functions.len()).into());
         bodies.function(&body);
     }
+
     let memory = wasm::MemoryType {
         minimum: 1,
         maximum: None,
@@ -66,6 +68,7 @@ fn module(functions: &[Code]) -> Vec<u8> {
     exports
         .export("tally", wasm::ExportKind::Func, functions.len() as u32)
         .export("memory", wasm::ExportKind::Memory, 0);
+
     let mut module = wasm::Module::new();
     module
         .section(&types)
@@ -81,7 +84,8 @@ fn run(code: &[u8]) -> Run {
         .run(Some("tally"), &mut Budget(0))
 }
 
-/// Generates code that leaves one integer. Every label takes one, so any branch is valid.
+/// Generates code that leaves one integer on the stack. Each branch supplies the operands that its
+/// label needs, so the code is always valid.
 fn expression() -> impl Strategy<Value = Code> {
     let leaf = prop_oneof![8 => (0..5).prop_map(I32Const), 1 => any::<i32>().prop_map(I32Const), 3 => Just(LocalGet(0)),
         1 => (0..3u32).prop_map(Call), 1 => Just(MemorySize(0))];
@@ -131,7 +135,9 @@ fn loops_recursion_and_memory_stop_at_exact_counts() {
             .filter(|run| run.result.is_err())
             .map(|run| run.steps)
     };
-    // The method costs 37 steps and 19 of the stack. Entering a function costs 33, plus its instructions.
+
+    // The method costs 37 steps and has a frame of size 19. Entering a function costs 33 steps,
+    // plus its instructions.
     assert_eq!(
         stopped(vec![Loop(INTEGER), Br(0), End]),
         Some(37 + 35 + 15_993 * 10)
@@ -140,6 +146,7 @@ fn loops_recursion_and_memory_stop_at_exact_counts() {
         stopped(vec![Call(0)]),
         Some(37 + ((16_384 - 19) / 18 + 1) * 35)
     );
+
     assert_eq!(stopped(vec![I32Const(9), MemoryGrow(0)]), None);
     assert_eq!(
         stopped(vec![I32Const(63), MemoryGrow(0)]),
@@ -148,6 +155,7 @@ fn loops_recursion_and_memory_stop_at_exact_counts() {
     for pages in [64, -1] {
         assert_eq!(stopped(vec![I32Const(pages), MemoryGrow(0)]), Some(37 + 67));
     }
+
     let fill = vec![
         I32Const(0),
         I32Const(0),
@@ -172,6 +180,7 @@ fn every_exit_of_a_function_releases_its_frame() {
         LocalGet(0),
         End,
     ];
+
     for exit in [
         vec![],
         vec![Return],
@@ -239,6 +248,7 @@ fn node_counts_the_same_steps_and_the_counters_change_no_result() {
         all.iter()
             .map(|code| [code.clone(), instrument(code).unwrap().code]),
     );
+
     let script = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../client/contracts/test/count.mjs"
@@ -256,6 +266,7 @@ fn node_counts_the_same_steps_and_the_counters_change_no_result() {
     )
     .unwrap();
     let counted: Value = serde_json::from_slice(&node.wait_with_output().unwrap().stdout).unwrap();
+
     let own = Vec::from_iter(all.iter().map(|code| run(code)));
     for (index, run) in own.iter().enumerate() {
         assert_eq!(

@@ -22,6 +22,7 @@ fn add(pool: &mut Pool, transaction: Transaction, next: u64) -> Result<(), Refus
     pool.add(transaction, next, &Source::default()).map(drop)
 }
 
+/// Takes a batch of at most `bytes`, and returns each transaction's sender and nonce.
 fn taken(pool: &mut Pool, bytes: usize) -> Vec<(u8, u64)> {
     let name = |t: &Transaction| (t.unsigned.sender.0[0], t.unsigned.nonce);
     pool.take(bytes, Time(500)).iter().map(name).collect()
@@ -34,6 +35,7 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
         add(&mut pool, transaction(1, nonce), 5).unwrap();
     }
     add(&mut pool, transaction(2, 0), 0).unwrap();
+
     assert_eq!(
         add(&mut pool, transaction(1, 7), 5),
         Err(Refused::Used { nonce: 7, next: 5 })
@@ -46,11 +48,14 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
         add(&mut pool, transaction(1, 69), 5),
         Err(Refused::TooFarAhead { nonce: 69, next: 5 })
     );
+
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 5), (2, 0)]);
     assert!(!pool.has_ready(), "6 is missing");
+
     add(&mut pool, transaction(1, 6), 5).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 6), (1, 7), (1, 8)]);
     assert_eq!(pool.len(), 0);
+
     // A rejected batch is requeued, and its transactions that were executed elsewhere are dropped.
     for nonce in 6..9 {
         pool.put_back(transaction(1, nonce));
@@ -61,6 +66,7 @@ fn a_lane_leaves_in_order_and_waits_for_what_is_missing() {
         pool.expire(Time(500)),
         [6, 7].map(|nonce| transaction(1, nonce).unsigned.id())
     );
+
     // Requeuing also works after the lane was removed.
     pool.advance(&(AccountId([1; 32]), 0), 9);
     pool.put_back(transaction(1, 10));
@@ -74,9 +80,11 @@ fn a_lane_waits_for_a_nonce_that_is_free_again() {
     let mut pool = Pool::new(10);
     (0..3).for_each(|nonce| add(&mut pool, transaction(1, nonce), 0).unwrap());
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
+
     pool.rewind_lane(&(AccountId([1; 32]), 0), 0, 0);
     (1..3).for_each(|nonce| pool.put_back(transaction(1, nonce)));
     assert!(!pool.has_ready() && pool.len() == 2);
+
     add(&mut pool, transaction(1, 0), 0).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (1, 1), (1, 2)]);
 }
@@ -90,6 +98,7 @@ fn expiry_frees_capacity_and_rewinds_the_lane() {
         add(&mut pool, transaction(1, 0), 0).is_err(),
         "it is on its way"
     );
+
     (0..3).for_each(|sender| add(&mut pool, transaction(10 + sender, 5), 0).unwrap());
     pool.expire(Time(1000));
     assert_eq!(
@@ -97,6 +106,7 @@ fn expiry_frees_capacity_and_rewinds_the_lane() {
         Err(Refused::Used { nonce: 0, next: 1 })
     );
     assert_eq!(add(&mut pool, transaction(1, 2), 0), Err(Refused::Full));
+
     let over: Vec<TransactionId> = (10..13)
         .map(|sender| transaction(sender, 5).unsigned.id())
         .collect();
@@ -116,6 +126,7 @@ fn pool_and_batch_respect_their_limits() {
         add(&mut pool, transaction(sender, 0), 0).unwrap();
     }
     assert_eq!(add(&mut pool, transaction(9, 0), 0), Err(Refused::Full));
+
     let one = encode(&transaction(0, 0)).len() + 8;
     assert_eq!(taken(&mut pool, 8 + 2 * one), [(0, 0), (1, 0)]);
     assert_eq!(taken(&mut pool, 8 + 2 * one), [(2, 0), (3, 0)]);
@@ -134,12 +145,14 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
         Err(Refused::Full),
         "it would wait as well"
     );
+
     add(&mut pool, transaction(4, 0), 0).unwrap();
     let second = (AccountId([2; 32]), 0);
     assert!(
         pool.has(&second, 5) && !pool.has(&second, 6),
         "the last of its lane went"
     );
+
     let gone = pool.add(transaction(5, 0), 0, &Source::default());
     assert_eq!(gone, Ok(vec![transaction(2, 5).unsigned.id()]));
     add(&mut pool, transaction(5, 1), 0).unwrap();
@@ -148,8 +161,10 @@ fn a_transaction_that_can_be_executed_takes_the_place_of_one_that_waits_for_othe
         Err(Refused::Full),
         "all can be executed"
     );
+
     assert_eq!(taken(&mut pool, 1 << 20), [(1, 0), (4, 0), (5, 0), (5, 1)]);
     assert_eq!((pool.len(), pool.gapped.len()), (0, 0));
+
     // A lane can also develop a gap after some of its transactions were taken.
     for (sender, nonce) in [(2, 0), (2, 2), (3, 1), (3, 2)] {
         add(&mut pool, transaction(sender, nonce), 0).unwrap();
@@ -168,6 +183,7 @@ fn one_token_may_use_half_of_the_pool() {
     (0..2).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &shop).unwrap()));
     assert_eq!(pool.add(transaction(2, 0), 0, &shop), Err(Refused::TooMany));
     (2..4).for_each(|sender| drop(pool.add(transaction(sender, 0), 0, &wallet).unwrap()));
+
     assert_eq!(taken(&mut pool, 1 << 20).len(), 4);
     pool.add(transaction(4, 0), 0, &shop).unwrap();
     assert_eq!(pool.sources, [(shop, (1, pool.bytes))].into());
@@ -181,11 +197,14 @@ fn long_transactions_of_one_token_leave_room_for_others_and_for_duties() {
         transaction.unsigned.body.payload = vec![0; MAX_POOL_BYTES / 4 - 1000];
         transaction
     };
+
     let shop = Source(Some("shop".into()));
     (0..2).for_each(|sender| drop(pool.add(long(sender), 0, &shop).unwrap()));
     assert_eq!(pool.add(long(2), 0, &shop), Err(Refused::TooMany));
+
     (2..4).for_each(|sender| add(&mut pool, long(sender), 0).unwrap());
     assert_eq!(add(&mut pool, long(4), 0), Err(Refused::Full));
+
     (0..2).for_each(|_| pool.add_duty(long(4), 0));
     assert_eq!(pool.len(), 5);
 }
@@ -199,10 +218,12 @@ fn a_transaction_keeps_its_place_while_the_one_before_it_is_under_way() {
         add(&mut pool, transaction(1, nonce), 0).unwrap();
         assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
     }
+
     pool.advance(&lane, 1);
     pool.rewind_lane(&lane, 2, 1);
     pool.put_back(transaction(1, 2));
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Err(Refused::Full));
+
     // The preceding transaction could not pay, which does leave a gap.
     pool.rewind_lane(&lane, 1, 1);
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
@@ -217,6 +238,7 @@ fn transactions_after_a_lost_relayed_one_can_be_evicted() {
         assert_eq!(taken(&mut pool, 1 << 20), [(1, nonce)]);
         pool.hand_over(&lane, nonce);
     }
+
     pool.advance(&lane, 1);
     add(&mut pool, transaction(1, 2), 1).unwrap();
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
@@ -250,6 +272,7 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
         reference,
         proof: none(),
     };
+
     let mut pool = Pool::new(100);
     let body = Act::Move(action).body();
     for (sender, nonce) in (0..40).map(|nonce| (1, nonce)).chain([(3, 0)]) {
@@ -257,12 +280,15 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
         proven.unsigned.body = body.clone();
         add(&mut pool, proven, 0).unwrap();
     }
+
     assert_eq!(
         (taken(&mut pool, 1 << 20).len(), pool.has_ready()),
         (32, false)
     );
+
     add(&mut pool, transaction(2, 0), 0).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(2, 0)]);
+
     pool.resume_proofs();
     let rest = taken(&mut pool, 1 << 20);
     assert_eq!((rest.len(), rest[0]), (9, (3, 0)));

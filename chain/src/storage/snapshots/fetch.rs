@@ -57,6 +57,7 @@ impl Fetching {
     ) -> Result<Self, String> {
         run_blocking(move || {
             offered.check(client)?;
+
             let _open = snapshots.begin();
             let is_missing = |(number, file): &(usize, FileId)| {
                 offered.check_file(*number, &snapshots.path(file)).is_err()
@@ -67,6 +68,7 @@ impl Fetching {
                 .filter(is_missing)
                 .map(|(number, _)| number)
                 .collect();
+
             Ok(Self {
                 _open,
                 snapshots,
@@ -88,6 +90,7 @@ impl Fetching {
         } else {
             32 * (self.snapshot.index.sequence.0 + 1)
         };
+
         Some(NextFile {
             file,
             path: self.snapshots.path(&file).with_extension("fetched"),
@@ -107,6 +110,7 @@ impl Fetching {
         let (Some(next), Some(number)) = (self.next(), self.missing.last().copied()) else {
             return Ok(());
         };
+
         let snapshots = self.snapshots.clone();
         let snapshot = self.snapshot.clone();
         run_blocking(move || {
@@ -115,6 +119,7 @@ impl Fetching {
             kept.map_err(|why| format!("snapshot file {}: {why}", next.file))
         })
         .await?;
+
         FaultPoint::SnapshotFileKept.reach();
         self.missing.pop();
         Ok(())

@@ -85,6 +85,7 @@ impl LocalSnapshot {
             }
             client.follow(end, &Zip215).map_err(|e| wrong(&e))?;
         }
+
         client
             .check(&self.checkpoint, &Zip215)
             .map_err(|e| wrong(&e))?;
@@ -192,6 +193,7 @@ impl Snapshots {
                 }
             }
         }
+
         known.sort_by_key(|snapshot| snapshot.index.sequence);
         Ok(Self {
             directory: directory.to_path_buf(),
@@ -294,6 +296,7 @@ impl Snapshots {
                     .store(at.0 + this.every / 4, Ordering::Relaxed);
             }
         };
+
         let thread = std::thread::Builder::new()
             .name("snapshot".into())
             .spawn(work)?;
@@ -309,6 +312,7 @@ impl Snapshots {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
+
         self.is_interrupted.store(true, Ordering::Relaxed);
         // A panic in the thread has already been reported.
         taking.into_iter().for_each(|taking| drop(taking.join()));
@@ -372,6 +376,7 @@ impl Snapshots {
     pub(crate) fn add(&self, snapshot: LocalSnapshot) -> Result<(), SnapshotError> {
         // This also syncs the directory, which makes the renames of the snapshot's files durable.
         write_durably(&self.directory, &snapshot.name(), &encode(&snapshot), 0o644)?;
+
         {
             let mut known = self.lock();
             known.retain(|other| other.index.sequence != snapshot.index.sequence);
@@ -380,6 +385,7 @@ impl Snapshots {
             let too_many = known.len().saturating_sub(KEPT);
             known.drain(..too_many);
         }
+
         Ok(self.tidy()?)
     }
 
@@ -399,11 +405,13 @@ impl Snapshots {
         if self.open.load(Ordering::Relaxed) > 1 {
             return Ok(());
         }
+
         let mut kept = BTreeSet::new();
         for snapshot in self.lock().iter() {
             kept.insert(snapshot.name());
             kept.extend(snapshot.files().map(|file| file.to_string()));
         }
+
         for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
             if !entry
@@ -425,6 +433,7 @@ impl Snapshots {
             .get(number)
             .ok_or(BadSnapshot::Part(number))?;
         let path = self.path(&part.file);
+
         let leaves = snapshot.read_part(number, &path);
         if matches!(leaves, Err(SnapshotError::Bad(_))) {
             let _ = fs::remove_file(&path);

@@ -11,7 +11,7 @@ use wmall_ledger::{
 
 use super::succeed::Inherited;
 
-/// The most state entries that one page of balances reads.
+/// Maximum number of state entries read for one page of balances.
 const PAGE_ENTRIES: usize = 10_000;
 
 /// The state of a successor before its first block.
@@ -57,7 +57,8 @@ impl OpeningState {
         )
     }
 
-    /// Returns an account's encoded holdings: that of `asset`, or up to `max` of all.
+    /// Returns an account's encoded holding of `asset` or, without an asset, up to `max` of its
+    /// holdings.
     pub(crate) fn holdings(
         &self,
         account: &AccountId,
@@ -87,7 +88,8 @@ fn balances(state: &dyn State, from: Key, max: usize) -> Result<InheritedBalance
     entries.truncate(max);
     entries.retain(|(key, _)| !is_reserved(&AccountId(*key)));
 
-    // An account's record comes before its holdings, so the first one may be on the previous page.
+    // An account's record precedes its holdings, so the first account's record may be on the
+    // previous page.
     let mut record = match is_reserved(&AccountId(from)) {
         true => None,
         false => state.get(&account_key(&AccountId(from)))?,

@@ -85,6 +85,7 @@ pub fn succeed(
     let newest = all.iter().rev().find(is_good);
     let newest =
         newest.ok_or_else(|| SuccessionError::NoSnapshot(snapshots.display().to_string()))?;
+
     let directory = genesis.join(PREDECESSOR);
     let copy = || {
         fs::create_dir_all(&directory)?;
@@ -95,6 +96,7 @@ pub fn succeed(
         Ok::<_, SnapshotError>(write_durably(&directory, &newest.name(), &index, 0o644)?)
     };
     copy().map_err(|e| failed(&directory, &e))?;
+
     let checkpoint = newest.checkpoint.checkpoint.digest().0;
     Ok(Predecessor {
         chain: old.id().0.0,
@@ -121,6 +123,7 @@ pub fn check_succession(
             return Err(SuccessionError::OtherChain(Digest(named)));
         }
     }
+
     let Some(Inherited {
         snapshots,
         snapshot,
@@ -128,6 +131,7 @@ pub fn check_succession(
     else {
         return Ok(None);
     };
+
     let path = directory.join(PREDECESSOR);
     if !is_whole(&snapshots, &snapshot) {
         let checkpoint = snapshot.checkpoint.checkpoint.digest();
@@ -136,10 +140,12 @@ pub fn check_succession(
             checkpoint,
         });
     }
+
     if let Some(old) = old {
         let client = LightClient::new(old).map_err(|e| failed(directory, &e))?;
         snapshot.check(client).map_err(|e| failed(&path, &e))?;
     }
+
     Ok(Some(snapshot.index.sequence))
 }
 
@@ -163,6 +169,7 @@ impl Inherited {
         let Some(predecessor) = genesis.predecessor else {
             return Ok(None);
         };
+
         let directory = directory.join(PREDECESSOR);
         let snapshots =
             Snapshots::read(&directory, u64::MAX).map_err(|e| failed(&directory, &e))?;
@@ -180,6 +187,7 @@ impl Inherited {
             .into_iter()
             .find(is_it)
             .ok_or_else(missing)?;
+
         Ok(Some(Self {
             snapshots,
             snapshot,

@@ -35,12 +35,14 @@ pub(crate) fn take(
         // No part was split, so the index keeps version 1, which older releases can read.
         ranges.clear();
     }
+
     let sequence = checkpoint.checkpoint.sequence;
     snapshots.check_can_write()?;
     let path = snapshots.directory.join("history.new");
     let mut out = BufWriter::new(File::create(&path)?);
     blocks.each_leaf(sequence, |leaf| out.write_all(&leaf.0))?;
     out.flush()?;
+
     let index = SnapshotIndex {
         sequence,
         history: snapshots.keep(&path)?,
@@ -48,6 +50,7 @@ pub(crate) fn take(
         ranges,
     };
     index.check(&checkpoint.checkpoint)?;
+
     snapshots.add(LocalSnapshot {
         index,
         checkpoint,
@@ -78,6 +81,7 @@ fn take_parts(
             Ok::<_, SnapshotError>((range, part))
         })
     };
+
     std::thread::scope(|scope| {
         let mut parts = Vec::new();
         let mut keeping = None;
@@ -87,12 +91,14 @@ fn take_parts(
             keeping = Some(Builder::new().spawn_scoped(scope, move || keep(part))?);
             Ok::<_, SnapshotError>(())
         };
+
         for page in leaves {
             page?
                 .into_iter()
                 .flat_map(|leaf| cutter.push(leaf))
                 .try_for_each(&mut finish)?;
         }
+
         cutter.finish().into_iter().try_for_each(&mut finish)?;
         parts.extend(keeping.map(ended).transpose()?);
         Ok(parts)
