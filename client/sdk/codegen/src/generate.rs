@@ -38,11 +38,12 @@ fn literal(layout: &Layout) -> String {
     }
 }
 
-/// Returns the entries of `LAYOUTS`, `MODULES`, `TABLES`, `RESULT_CODES` and `RESULT_NAMES`,
-/// with tuples between these brackets.
+/// Returns the entries of `LAYOUTS`, `MODULES`, `TABLES`, `RESULT_CODES` and `RESULT_NAMES`. `open`
+/// and `close` are the brackets of a tuple in the target language.
 fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 5] {
     let row = |key: String, cells: String| format!("    {key}: {open}{cells}{close},\n");
     let codes = wmall_chain_runtime::result_codes();
+
     [
         join(&schema.types, "", |(name, layout)| {
             format!("    {name:?}: {},\n", literal(layout))
@@ -87,6 +88,7 @@ fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 5] {
 
 /// Returns the unions of all modules' actions and events.
 fn unions(schema: &Schema) -> [(String, Layout); 2] {
+    // The first module is the ledger itself, which has no actions.
     let actions = schema
         .modules
         .iter()
@@ -94,6 +96,7 @@ fn unions(schema: &Schema) -> [(String, Layout); 2] {
         .map(|module| (module.name.clone(), module.action.clone()));
     let events = schema.modules.iter().filter(|module| module.event != UNIT);
     let events = events.map(|module| (module.name.clone(), module.event.clone()));
+
     [
         ("Action".into(), Layout::Enum(actions.collect())),
         ("DecodedEvent".into(), Layout::Enum(events.collect())),
@@ -148,6 +151,7 @@ fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
             )
         }
     };
+
     writeln!(out, "{name} = {definition}").unwrap();
     name.into()
 }
@@ -157,6 +161,7 @@ pub fn python(schema: &Schema) -> String {
     for (name, layout) in schema.types.iter().chain(&unions(schema)) {
         python_type(layout, name, &mut out);
     }
+
     let [layouts, modules, tables, codes, hints] = constants(schema, ('(', ')'));
     out + &format!(
         "\nLAYOUTS: dict[str, list[Any]] = {{\n{layouts}}}\n\n\
@@ -218,6 +223,7 @@ pub fn typescript(schema: &Schema) -> String {
             script_type(&table.value)
         )
     });
+
     let [layouts, modules, tables, codes, hints] = constants(schema, ('[', ']'));
     format!(
         "/** {NOTICE} */\n\n{types}\nexport interface Types {{\n{names}}}\n\n\

@@ -19,8 +19,10 @@ fn main() -> io::Result<ExitCode> {
             return Ok(ExitCode::from(2));
         }
     };
+
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let schema = sources::Schema::read(&repository);
+
     let mut status = ExitCode::SUCCESS;
     for (file, text) in [
         (
@@ -38,5 +40,6 @@ fn main() -> io::Result<ExitCode> {
             status = ExitCode::FAILURE;
         }
     }
+
     Ok(status)
 }

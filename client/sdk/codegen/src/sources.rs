@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use syn::{Expr, Fields, GenericArgument, ImplItem, Item, Lit, PathArguments, Type, Visibility};
 
-/// The types that the SDKs' own code names.
+/// The types that the hand-written code of the SDKs refers to.
 const ROOTS: [&str; 9] = [
     "Transaction",
     "FinalReceipt",
@@ -65,6 +65,7 @@ struct Sources {
     constants: BTreeMap<String, Vec<(PathBuf, Expr)>>,
 }
 
+/// Lists the files under `directory` recursively, in sorted order and without tests.
 fn files(directory: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<_> = directory
         .read_dir()
@@ -73,6 +74,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
         .collect();
     paths.sort();
     paths.retain(|path| path.file_stem().unwrap() != "tests");
+
     paths
         .into_iter()
         .flat_map(|path| {
@@ -116,7 +118,9 @@ fn module_of(file: &Path) -> Option<String> {
     Some(module.into())
 }
 
-/// Picks the definition that `path` means in `file`: that of the module that it names, or else the closest one.
+/// Resolves `path` as written in `file`. Prefers a definition in a module that `path` names, and
+/// then the definition closest to `file` in the directory tree. Panics if there is none, or on a
+/// tie.
 fn closest<'a, T>(
     all: &'a BTreeMap<String, Vec<(PathBuf, T)>>,
     path: &syn::Path,
@@ -139,10 +143,12 @@ fn closest<'a, T>(
                 .count(),
         )
     };
+
     let found = all
         .get(name)
         .unwrap_or_else(|| panic!("{}: no definition of {name}", file.display()));
     let best = found.iter().max_by_key(|one| closeness(one)).unwrap();
+
     let rivals = found
         .iter()
         .filter(|other| closeness(other) == closeness(best))
@@ -153,6 +159,7 @@ fn closest<'a, T>(
         "{}: {name} is ambiguous; write it with its module",
         file.display()
     );
+
     best
 }
 
@@ -180,6 +187,7 @@ impl Sources {
                 .or_default()
                 .push((file.into(), value.clone()));
         };
+
         let (name, item) = match item {
             Item::Const(found) => return constant(&found.ident, &found.expr),
             Item::Impl(block) => {
@@ -212,13 +220,14 @@ impl Sources {
             }
             _ => return,
         };
+
         self.types
             .entry(name)
             .or_default()
             .push((file.into(), item));
     }
 
-    /// Evaluates a literal, or a constant that has one.
+    /// Evaluates a literal, or a constant whose value is a literal.
     fn literal(&self, value: &Expr, file: &Path) -> String {
         match value {
             Expr::Lit(syn::ExprLit {
@@ -238,6 +247,7 @@ impl Sources {
                     .filter(|(_, value)| !is_alias(value))
                     .cloned()
                     .collect();
+
                 let (file, value) =
                     closest(&BTreeMap::from([(name, found)]), &path.path, file).clone();
                 self.literal(&value, &file)
@@ -264,7 +274,8 @@ impl Sources {
         }
     }
 
-    /// Returns the layout of a defined type, and adds it to the schema. A module's types get its name as a prefix.
+    /// Returns the layout of a type defined in the sources, and adds structs and enums to the
+    /// schema. The name of a type in a runtime module is prefixed with the module's name.
     fn defined(&self, path: &syn::Path, file: &Path, schema: &mut Schema) -> Layout {
         let (file, item) = closest(&self.types, path, file);
         let (name, layout) = match item {
@@ -284,9 +295,11 @@ impl Sources {
             Item::Type(alias) => return self.layout(&alias.ty, file, schema),
             _ => unreachable!(),
         };
+
         if !matches!(layout, Layout::Struct(_) | Layout::Enum(_)) {
             return layout;
         }
+
         let name = format!(
             "{}{name}",
             module_of(file).map_or(String::new(), |module| pascal_case(&module))
@@ -295,6 +308,7 @@ impl Sources {
             Some((_, known)) => assert_eq!(*known, layout, "two types are named {name}"),
             None => schema.types.push((name.clone(), layout)),
         }
+
         Layout::Named(name)
     }
 
@@ -323,6 +337,7 @@ impl Sources {
                 file.display()
             ),
         };
+
         let name = path.segments.last().unwrap().ident.to_string();
         let mut argument = || self.layout(type_arguments(path)[0], file, schema);
         match name.as_str() {
@@ -348,6 +363,7 @@ impl Sources {
         }
     }
 
+    /// Reads a runtime module's name, number and layouts from its `impl Module` block.
     fn module(&self, block: &syn::ItemImpl, file: &Path, schema: &mut Schema) -> Module {
         let mut literals = BTreeMap::new();
         let mut layouts = BTreeMap::new();
@@ -362,6 +378,7 @@ impl Sources {
                 _ => {}
             }
         }
+
         Module {
             name: literals["NAME"].clone(),
             number: literals["NUMBER"].parse().unwrap(),
@@ -380,6 +397,7 @@ impl Sources {
         let [key, value] = type_arguments(&path.path)[..] else {
             return None;
         };
+
         Some(Table {
             module: self.literal(&call.args[0], file).parse().unwrap(),
             name: self.literal(&call.args[1], file),
@@ -401,10 +419,12 @@ impl Schema {
             let parsed = syn::parse_file(&std::fs::read_to_string(&file).unwrap()).unwrap();
             items.extend(parsed.items.into_iter().map(|item| (file.clone(), item)));
         }
+
         items.sort_by_cached_key(|(file, _)| module_of(file));
         items
             .iter()
             .for_each(|(file, item)| sources.add(file, item));
+
         for name in ROOTS {
             sources.defined(
                 &syn::parse_str(name).unwrap(),
@@ -412,6 +432,7 @@ impl Schema {
                 &mut schema,
             );
         }
+
         let action = Layout::Enum(Vec::new());
         let event = Layout::Named("LedgerEvent".into());
         schema.modules.push(Module {
@@ -420,6 +441,7 @@ impl Schema {
             action,
             event,
         });
+
         for (file, item) in &items {
             match item {
                 Item::Impl(block)
@@ -438,6 +460,7 @@ impl Schema {
                 _ => {}
             }
         }
+
         schema.modules.sort_by_key(|module| module.number);
         schema
     }

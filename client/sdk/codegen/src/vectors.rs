@@ -53,6 +53,8 @@ fn sample(schema: &Schema, layout: &Layout, variant: usize, out: &mut Vec<u8>) {
     }
 }
 
+/// Returns encoded samples of a layout: one per variant for an enum, none for the unit type, and
+/// otherwise one.
 fn samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
     let count = match schema.resolve(layout) {
         &UNIT => 0,
@@ -64,6 +66,7 @@ fn samples(schema: &Schema, layout: &Layout) -> Vec<Vec<u8>> {
         sample(schema, layout, variant, &mut out);
         out
     };
+
     (0..count).map(one).collect()
 }
 
@@ -93,6 +96,7 @@ pub fn vectors(schema: &Schema) -> String {
         signatures: 2,
         body: transfer.body(),
     };
+
     let mut transaction = Transaction {
         unsigned,
         signatures: Vec::new(),
@@ -100,6 +104,7 @@ pub fn vectors(schema: &Schema) -> String {
     [&key, &sponsor]
         .iter()
         .for_each(|key| key.add_to(&mut transaction));
+
     let secret = MemberSecret::of(&key);
     let members = [
         " 7\u{3000}",
@@ -123,6 +128,7 @@ pub fn vectors(schema: &Schema) -> String {
         "members": members,
         "transaction": Bytes(encode(&transaction)),
     })];
+
     for module in &schema.modules {
         let line = |kind: &str, bytes: Vec<u8>, decoded: Option<(&str, Value)>| {
             let (name, mut value) = decoded
@@ -133,6 +139,7 @@ pub fn vectors(schema: &Schema) -> String {
             }
             json!({ "kind": kind, "module": name, "bytes": Bytes(bytes), "json": value })
         };
+
         for payload in samples(schema, &module.action) {
             lines.push(line(
                 "action",
@@ -143,6 +150,7 @@ pub fn vectors(schema: &Schema) -> String {
                 }),
             ));
         }
+
         for data in samples(schema, &module.event) {
             let event = Event {
                 module: module.number,
@@ -152,5 +160,6 @@ pub fn vectors(schema: &Schema) -> String {
             lines.push(line("event", data, decode_event(&event)));
         }
     }
+
     lines.iter().map(|line| format!("{line}\n")).collect()
 }

@@ -26,6 +26,7 @@ pub(crate) fn findings(
         ..
     }: &BacklogView,
 ) -> Vec<Finding> {
+    // The order matches the codes that are zipped in below.
     let checks = [
         (
             (*lag_ms > MAX_LAG_MS)
@@ -61,6 +62,7 @@ pub(crate) fn findings(
             "see `wmall reserve show`; resume each gateway, or have it return the money",
         ),
     ];
+
     let finding = |(code, (what, advice)): (_, (Option<String>, _))| {
         Some(Finding {
             code,
@@ -87,6 +89,7 @@ mod tests {
         let mut view = BacklogView::default();
         view.lag_ms = MAX_LAG_MS;
         assert_eq!(findings(&view), []);
+
         view.lag_ms += 1;
         view.failed.push("block 7: insufficient balance".into());
         view.late_disputes = 1;

@@ -1,4 +1,4 @@
-//! Verifies checkpoints by following the ends of epochs from the genesis.
+//! Verifies checkpoints by following the last checkpoint of each epoch, starting from the genesis.
 
 use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
@@ -38,6 +38,7 @@ impl Network {
             *newest <= ends.len() as u64
                 && numbered.all(|(epoch, end)| follow_end(&mut light, epoch, end).is_ok())
         };
+
         let (newest, ends) = read(file).filter(is_valid).unwrap_or_default();
         *self.epochs() = Epochs {
             ends,
@@ -52,8 +53,8 @@ impl Network {
         self.epochs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a light client for `epoch`, built by verifying each epoch-ending checkpoint since the genesis,
-    /// and those checkpoints.
+    /// Verifies the last checkpoint of each epoch before `epoch`. Returns a light client for
+    /// `epoch`, together with those checkpoints.
     pub async fn light_at(&self, client: &WsClient, epoch: u64) -> Result<Followed, ChainError> {
         let mut light = LightClient::new(&self.genesis)?;
         let mut ends = Vec::new();
@@ -64,12 +65,14 @@ impl Network {
                 None => decode(&client.checkpoint(Some(ended)).await.map_err(failed)?.0)?,
             };
             follow_end(&mut light, ended, &end)?;
+
             let mut epochs = self.epochs();
             if epochs.current() == ended {
                 epochs.accept(&end)?;
             }
             ends.push(end);
         }
+
         Ok((light, ends))
     }
 

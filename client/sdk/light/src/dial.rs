@@ -31,8 +31,9 @@ pub(crate) const DIAL: Duration = Duration::from_secs(3);
 pub const QUICK_CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connect timeout for each IP address that a host name resolves to, except the last.
 const PER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for the status on a connection that a NAT or a restart may have broken.
+/// Timeout for the status call on a pooled connection, which a NAT or a restart may have broken.
 const REUSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the cached status of a remote validator may be reused.
 const STATUS_LIFE: Duration = Duration::from_secs(1);
 /// Maximum size of a response in bytes. Validators send nothing larger.
 const MAX_RESPONSE_BYTES: u32 = 64 << 20;
@@ -44,8 +45,9 @@ pub struct Dialer {
     tls: Option<(TlsConnector, HeaderMap)>,
     /// The proof of a session key, which each new connection presents.
     session: OnceLock<HeaderValue>,
-    /// The id of the client's chain, and the directory of its genesis.
+    /// The id of the client's chain.
     chain: Hex,
+    /// The directory of the genesis, for error messages.
     genesis: PathBuf,
     pool: Pool,
 }
@@ -100,6 +102,7 @@ impl Dialer {
                 return Ok(checked);
             }
         }
+
         self.check(
             validator,
             Arc::new(self.dial(validator).await?),
@@ -122,6 +125,7 @@ impl Dialer {
         }
     }
 
+    /// Fetches the validator's status, checks its chain id, and adds the connection to the pool.
     async fn check(
         &self,
         validator: &Address,
@@ -134,6 +138,7 @@ impl Dialer {
             .map_err(late)?
             .map_err(failed)?;
         let status = self.same_chain(status)?;
+
         let pooled = Pooled {
             validator: validator.clone(),
             connection,
@@ -172,11 +177,13 @@ impl Dialer {
             .request_timeout(timeout);
         let builder = builder.max_response_size(MAX_RESPONSE_BYTES);
         let url = format!("ws://{validator}");
+
         let late = |_| unreachable(&"timed out");
         let stream = tokio::time::timeout(DIAL, connect(validator))
             .await
             .map_err(late)?;
         let stream = stream.map_err(|e| unreachable(&e))?;
+
         let connected = match &self.tls {
             None => {
                 builder
@@ -199,6 +206,7 @@ impl Dialer {
                     .await
             }
         };
+
         connected.map_err(|error| match &error {
             CallError::Transport(why)
                 if matches!(
@@ -240,6 +248,7 @@ async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
             Err(_) => last = std::io::ErrorKind::TimedOut.into(),
         }
     }
+
     Err(last)
 }
 
@@ -252,6 +261,7 @@ async fn secure(
     tls.connect(name, stream).await
 }
 
+/// Builds the TLS connector and the authorization header from the files that `access` names.
 fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     let at = |path: &Path, why: &dyn std::fmt::Display| ChainError::Access {
         path: path.display().to_string(),
@@ -259,6 +269,7 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     };
     let authorities = &access.authorities;
     let token = &access.token;
+
     let mut roots = rustls::RootCertStore::empty();
     let pem = text::read_trimmed(authorities).map_err(|e| at(authorities, &e))?;
     for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
@@ -266,6 +277,7 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
             certificate.map_err(|_| at(authorities, &"not a valid PEM certificate"))?;
         roots.add(certificate).map_err(|e| at(authorities, &e))?;
     }
+
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let client =
         rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
@@ -273,6 +285,7 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
         .map_err(|e| at(authorities, &e))?
         .with_root_certificates(roots)
         .with_no_client_auth();
+
     let shown: Token = text::read(token)
         .map_err(|e| at(token, &e))?
         .parse()
@@ -281,5 +294,6 @@ fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
     value.set_sensitive(true);
     let mut headers = HeaderMap::new();
     headers.insert("authorization", value);
+
     Ok((TlsConnector::from(Arc::new(client)), headers))
 }

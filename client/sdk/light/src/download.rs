@@ -20,7 +20,7 @@ use crate::rpc::LightApiClient;
 /// A download has stalled if fewer than [`MIN_BYTES`] arrive in this time.
 const STALL: Duration = Duration::from_secs(10);
 const MIN_BYTES: usize = 32 << 10;
-/// Enough for the largest block on the slowest supported link.
+/// Timeout for a long call, which allows for the largest block on the slowest supported link.
 const LONGEST: Duration = Duration::from_secs(3600);
 
 impl Network {
@@ -44,6 +44,7 @@ impl Network {
             Err(CallError::RequestTimeout) => {}
             response => return Ok(decode(&response.map_err(failed)?.0)?),
         }
+
         let nearest = self.nearest().await;
         for validator in self.validators[nearest..]
             .iter()
@@ -53,6 +54,7 @@ impl Network {
                 return Ok(decode(&bytes.0)?);
             }
         }
+
         Err(failed(CallError::RequestTimeout))
     }
 
@@ -70,6 +72,8 @@ impl Network {
         join_all(hashes).await.into_iter().flatten().collect()
     }
 
+    /// Downloads a block with its proof over a new connection. Returns `None` on an error or a
+    /// stall.
     async fn download(&self, validator: &Address, height: u64) -> Option<Bytes> {
         let received = Arc::<AtomicUsize>::default();
         let client = self
@@ -77,6 +81,7 @@ impl Network {
             .dial_counting(validator, LONGEST, received.clone())
             .await
             .ok()?;
+
         let mut response = std::pin::pin!(client.block_proof(height));
         loop {
             match tokio::time::timeout(STALL, &mut response).await {

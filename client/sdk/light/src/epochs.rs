@@ -1,7 +1,8 @@
 //! Remembers the newest epoch that a client has verified.
 //!
-//! Retired validators can still sign for their old epoch. A client that has seen that epoch end therefore
-//! rejects every other checkpoint of it. Correct validators always prove with their newest checkpoint.
+//! Retired validators can still sign for their old epoch. A client that has seen an epoch's last
+//! checkpoint therefore rejects every other checkpoint of that epoch. Correct validators always
+//! base their proofs on their newest checkpoint.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -47,6 +48,7 @@ impl Epochs {
     pub(crate) fn accept(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ChainError> {
         let epoch = certified.checkpoint.epoch.0;
         let before = (self.current(), self.newest);
+
         // On an idle chain, the end of an epoch stays the newest checkpoint.
         let is_last_end = self
             .ends
@@ -63,10 +65,12 @@ impl Epochs {
             );
             return Err(ChainError::NotProven(why));
         }
+
         self.newest = epoch;
         if epoch == self.current() && certified.is_last_of_its_epoch() {
             self.ends.push(certified.clone());
         }
+
         if let Some(file) = self
             .file
             .as_ref()
@@ -75,16 +79,18 @@ impl Epochs {
         {
             tracing::warn!(%error, file = %file.display(), "cannot record the verified epochs");
         }
+
         Ok(())
     }
 
     fn save(&self, file: &Path) -> std::io::Result<()> {
-        // Another process may have seen more.
+        // Another process may already have saved a later epoch.
         if read(file)
             .is_some_and(|(newest, ends)| (ends.len(), newest) >= (self.ends.len(), self.newest))
         {
             return Ok(());
         }
+
         let mut out = OutFile::create(file)?;
         out.file()
             .write_all(&encode(&(self.newest, self.ends.clone())))?;
@@ -92,6 +98,7 @@ impl Epochs {
     }
 }
 
+/// Reads the newest epoch and the epoch-ending checkpoints from `file`, without verifying them.
 pub(crate) fn read(file: &Path) -> Option<(u64, Vec<CertifiedCheckpoint>)> {
     decode(&std::fs::read(file).ok()?).ok()
 }

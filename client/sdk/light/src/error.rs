@@ -59,6 +59,8 @@ impl ChainError {
         matches!(self, Self::Timeout { .. }) || self.is_unconfirmed()
     }
 
+    /// Creates the error for a negative response that only `witnesses` of the `needed` validators
+    /// gave.
     pub(crate) fn unconfirmed(negative: &Self, witnesses: usize, needed: usize) -> Self {
         Self::NotProven(format!(
             "{}{negative} ({needed} validators must confirm this, and {witnesses} did)",

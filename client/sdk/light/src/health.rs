@@ -30,6 +30,7 @@ pub struct ChainPromise {
     pub promise: &'static str,
     /// What the operator should do when the check fails.
     pub advice: &'static str,
+    /// Runs the check, and describes the problem if it fails.
     broken: fn(&Answers) -> Option<String>,
 }
 
@@ -386,12 +387,14 @@ fn stopped(answers: &Answers) -> Option<String> {
         size,
         quorum,
     } = voters(answers)?;
+
     if count < quorum && heard(answers).all(|status| status.seat.is_none()) {
         return Some(format!(
             "only followers respond, and they are connected to {count} of {size} validators; the other \
              validators are down, or do not list these followers in `followers.allow`"
         ));
     }
+
     if count < quorum {
         let causes = [
             named("; stopped by a fork", answers, |s| s.fork.is_some()),
@@ -412,6 +415,7 @@ fn stopped(answers: &Answers) -> Option<String> {
             "only {count} of {size} validators are voting, and a quorum needs {quorum}{causes}"
         ));
     }
+
     // A stall at a lagging validator is a local problem. CHAIN_WAITS covers a stall caused by the archive.
     let height = heard(answers).map(|status| status.height).max()?;
     let stalled =
@@ -423,6 +427,7 @@ fn stopped(answers: &Answers) -> Option<String> {
     ))
 }
 
+/// Returns whether any validator responds, even if it runs another chain.
 fn any_responds(answers: &Answers) -> bool {
     answers.iter().any(|(_, answer)| {
         answer
@@ -437,6 +442,7 @@ fn explained(answers: &Answers, why: impl Fn(&StatusView) -> Option<String>) -> 
     for (why, status) in heard(answers).filter_map(|status| Some((why(status)?, status))) {
         groups.entry(why).or_default().push(&status.name);
     }
+
     let groups: Vec<String> = groups
         .iter()
         .map(|(why, names)| format!("{}: {why}", names.join(", ")))
@@ -444,6 +450,7 @@ fn explained(answers: &Answers, why: impl Fn(&StatusView) -> Option<String>) -> 
     (!groups.is_empty()).then(|| groups.join("; "))
 }
 
+/// Returns the statuses of the validators that responded.
 pub(crate) fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
     answers
         .iter()
@@ -461,11 +468,13 @@ pub(crate) struct Voters {
 pub(crate) fn is_stranded(answers: &Answers, status: &StatusView) -> bool {
     const LAG_BLOCKS: u64 = 40;
     const LAG_MS: u64 = 30_000;
+
     let is_ahead = |other: &StatusView| {
         other.final_height.saturating_sub(status.height) > LAG_BLOCKS
             && other.block_time_ms.saturating_sub(status.block_time_ms) > LAG_MS
     };
     let others = || heard(answers).filter(|other| other.seat.is_some() && !other.is_cut_off());
+
     // A single faulty validator could claim any height.
     status.is_cut_off() && others().count() > 0
         || status.seat.is_some() && others().filter(|other| is_ahead(other)).count() > 1
@@ -478,10 +487,12 @@ pub(crate) fn voters(answers: &Answers) -> Option<Voters> {
     let count = newest
         .connected
         .saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
+
     // A stranded validator may or may not be among those connections.
     let unfit = heard(answers)
         .filter(|s| s.abstains() || s.epoch == newest.epoch && is_stranded(answers, s));
     let count = count.min(newest.validators.saturating_sub(unfit.count() as u64));
+
     Some(Voters {
         count,
         size: newest.validators,
@@ -489,6 +500,8 @@ pub(crate) fn voters(answers: &Answers) -> Option<Voters> {
     })
 }
 
+/// Returns `what` followed by the names of the matching validators, or `None` if no validator
+/// matches.
 fn named(what: &str, answers: &Answers, is: impl Fn(&StatusView) -> bool) -> Option<String> {
     let names: Vec<&str> = heard(answers)
         .filter(|s| is(s))

@@ -1,5 +1,5 @@
-//! Judges the chain by the links between its validators. A validator commits a block only with a quorum's votes, which
-//! it receives directly.
+//! Checks the chain's health from the links between its validators. A validator commits a block
+//! only with a quorum's votes, which it must receive directly.
 
 use std::collections::BTreeSet;
 
@@ -34,6 +34,7 @@ impl ChainLinks {
             .0
             .iter()
             .any(|(other, _)| other.name == name && other.key != key);
+
         if is_shared || self.report_of(key).is_none() {
             format!("{name} {:.16}", key.to_string())
         } else {
@@ -41,6 +42,8 @@ impl ChainLinks {
         }
     }
 
+    /// Builds a network from the links that `keep` selects. A site is critical if no quorum remains
+    /// without it.
     fn network(&self, keep: impl Fn(&StatusView, &LinkView) -> bool) -> NetworkStatus {
         let all = self
             .0
@@ -53,6 +56,7 @@ impl ChainLinks {
                 to: self.name(link.key),
                 path: link.path,
             });
+
         let spare = self
             .0
             .first()
@@ -69,18 +73,21 @@ impl ChainLinks {
                 .report_of(link.key)
                 .into_iter()
                 .flat_map(|(_, links)| links);
-            // The broken link may hide its far end from this client too.
+            // The fault that breaks the link may also keep this client from reaching the link's far
+            // end.
             let is_hidden = self.report_of(link.key).is_none()
                 && self.0.iter().flat_map(|(_, links)| links).any(|other| {
                     other.key == link.key && other.path.is_some_and(|path| path.is_between_sites())
                 });
+
             link.path.is_some()
                 || is_settled(link)
                     && (is_hidden || reverse.any(|back| back.key == from.key && is_settled(back)))
         })
     }
 
-    /// Explains why broken links would halt the chain if the named validators stopped, if they would.
+    /// Explains why broken links would halt the chain if the named validators stopped. Returns
+    /// `None` if the stop would not cause such a halt.
     pub fn harm_of_stop(&self, names: &[&str]) -> Option<String> {
         let quorum = self.0.first()?.0.quorum() as usize;
         let reached = self
@@ -93,8 +100,10 @@ impl ChainLinks {
                 .map(|link| link.key)
                 .chain(self.0.iter().map(|(status, _)| status.key)),
         );
+
         let network = self.network(|_, link| running.contains(&link.key));
         let broken = network.describe_broken()?;
+
         let has_quorum_without = |names: &[&str]| {
             let votes = |s: &StatusView| {
                 !(s.abstains() || s.is_behind() || names.contains(&s.name.as_str()))
@@ -110,6 +119,7 @@ impl ChainLinks {
                 )
                 .is_empty()
         };
+
         (has_quorum_without(&[]) && !has_quorum_without(names)).then(|| {
             format!(
                 "the remaining validators could not form a quorum of {quorum}: there is {broken}"

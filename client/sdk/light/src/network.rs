@@ -22,9 +22,10 @@ use crate::rpc::LightApiClient;
 
 /// How long the first validator may take to respond before the others are dialled as well.
 const HEAD_START: Duration = Duration::from_millis(20);
-/// The same for an account's home validator. It covers a connection over the longest supported link.
+/// The head start of an account's home validator. It allows for connecting over the longest
+/// supported link.
 const HOME_HEAD_START: Duration = Duration::from_millis(1500);
-/// How long a validator counts as the nearest.
+/// How long the choice of the nearest validator is cached.
 const NEAREST_FOR: Duration = Duration::from_secs(30);
 
 /// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
@@ -41,7 +42,8 @@ pub struct Network {
     pub timeout: Duration,
     /// Opens the connections.
     pub dialer: Arc<Dialer>,
-    /// The index of the validator that responded first, and when it did, by the home validator that was preferred.
+    /// The index of the validator that responded first and the time of its response, keyed by the
+    /// preferred home validator.
     nearest: Mutex<BTreeMap<Option<usize>, (usize, Instant)>>,
     pub(crate) epochs: Mutex<Epochs>,
 }
@@ -93,11 +95,13 @@ impl Network {
         if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_FOR) {
             return index;
         }
+
         let (first, head_start) = home.map_or((0, HEAD_START), |home| (home, HOME_HEAD_START));
         if self.validators.len() < 2 || self.validators.get(first).is_none_or(Address::is_loopback)
         {
             return first;
         }
+
         let dial = |index: usize| async move {
             tokio::time::sleep(if index == first {
                 Duration::ZERO
@@ -105,6 +109,7 @@ impl Network {
                 head_start
             })
             .await;
+
             let dialer = self.dialer.clone();
             let validator = self.validators[index].clone();
             let dialling = async move {
@@ -113,15 +118,19 @@ impl Network {
                     .await
                     .map(|(_, status)| status)
             };
+            // In a task, a dial that loses the race still finishes and adds its connection to the
+            // pool.
             let status = tokio::spawn(dialling).await.ok()?.ok()?;
             (!status.is_behind() && !status.is_cut_off()).then_some(index)
         };
+
         let dials = FuturesUnordered::from_iter((0..self.validators.len()).map(dial));
         let index = dials
             .filter_map(std::future::ready)
             .next()
             .await
             .unwrap_or(first);
+
         self.nearest
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -129,13 +138,15 @@ impl Network {
         index
     }
 
-    /// Returns the links of each validator that reports them. Earlier releases do not.
+    /// Returns the links of each validator that reports them. Validators on earlier releases report
+    /// none.
     pub async fn links(&self) -> ChainLinks {
         let ask = |client: WsClient| async move {
             let (status, links) =
                 tokio::try_join!(client.status(), client.links()).map_err(failed)?;
             Ok((self.dialer.same_chain(status)?, links))
         };
+
         ChainLinks::new(
             self.ask_each(ask)
                 .await
@@ -151,6 +162,7 @@ impl Network {
                 tokio::try_join!(client.status(), client.backlog()).map_err(failed)?;
             Ok((self.dialer.same_chain(status)?.height, backlog))
         };
+
         let all = self
             .ask_each(ask)
             .await
@@ -161,7 +173,8 @@ impl Network {
             .unwrap_or_default()
     }
 
-    /// Connects to a validator at which block `height` is final, or else to the one that is closest.
+    /// Connects to a validator at which block `height` is final, or else to the validator closest
+    /// to that height.
     pub async fn final_up_to(&self, height: u64) -> Result<Connection, ChainError> {
         self.choose(self.nearest().await, |status| {
             height.saturating_sub(status.final_height)
@@ -169,8 +182,9 @@ impl Network {
         .await
     }
 
-    /// Connects to the first up-to-date validator for which `lacks` returns 0, or else to the best one that
-    /// responds.
+    /// Connects to the first up-to-date validator for which `lacks` returns 0, starting at index
+    /// `first`. `lacks` measures how far a status falls short of the caller's needs. Falls back to
+    /// the best validator that responds.
     pub async fn choose(
         &self,
         first: usize,
@@ -197,13 +211,15 @@ impl Network {
             };
             let validator = &self.validators[(first + i) % self.validators.len()];
             let mut dialled = self.dialer.dial_with_recent_status(validator, limit).await;
-            // It may have caught up since that status.
+
+            // The status may be cached, and the validator may have caught up since.
             if dialled.as_ref().is_ok_and(|(_, status)| lacks(status) > 0)
                 && !validator.is_loopback()
             {
                 drop(dialled);
                 dialled = self.dialer.dial_with_status(validator, limit).await;
             }
+
             match dialled {
                 Ok((client, status)) => {
                     match (status.is_behind(), lacks(&status), status.is_cut_off()) {
@@ -218,6 +234,7 @@ impl Network {
                 }
             }
         }
+
         others
             .into_iter()
             .min_by_key(|(faults, _)| *faults)
@@ -235,6 +252,7 @@ impl Network {
             let block = self.proven_block(&client, height, &mut followed).await?;
             Ok((block, followed.map(|(_, ends)| ends).unwrap_or_default()))
         };
+
         self.inquire(self.final_up_to(height).await?, request).await
     }
 
@@ -290,11 +308,13 @@ impl Network {
                 "the proof is for a different block".into(),
             ));
         }
+
         let epoch = found.checkpoint.checkpoint.epoch;
         let followed = match known.take().filter(|(light, _)| light.newest() == epoch) {
             Some(followed) => followed,
             None => self.light_at(client, epoch.0).await?,
         };
+
         found.check(&followed.0, &Zip215)?;
         self.accept(&found.checkpoint)?;
         *known = Some(followed);

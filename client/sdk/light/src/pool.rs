@@ -1,4 +1,4 @@
-//! Keeps connections to validators open between calls. A new one costs three round trips.
+//! Keeps connections to validators open between calls. A new connection costs three round trips.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ impl Pool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the unused connection that was checked last.
+    /// Returns the most recently checked connection to `validator` that is not in use.
     pub(crate) fn unused(&self, validator: &Address) -> Option<Pooled> {
         let mut all = self.lock();
         all.retain(|one| one.connection.is_connected() && one.checked.elapsed() < MAX_IDLE);

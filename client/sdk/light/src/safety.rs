@@ -36,7 +36,8 @@ pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
     })
 }
 
-/// Explains why changing the validators from `seats` to `keys` would halt the chain, if it would.
+/// Explains why changing the validators from `seats` to `keys` would halt the chain. Returns `None`
+/// if a quorum of the new validators is running.
 ///
 /// A key counts as running if its node responds, or if a validator is connected to it.
 pub fn harm_of_membership(
@@ -51,15 +52,18 @@ pub fn harm_of_membership(
                 || heard(answers).any(|status| status.followers.contains(key))
         }
     };
+
     let down: Vec<Hex> = keys
         .iter()
         .map(|key| Hex(*key))
         .filter(|key| !is_running(key))
         .collect();
+
     let quorum = Quorum::new(u32::try_from(keys.len()).ok()?).ok()?.quorum() as usize;
     let size = keys.len();
     let running = keys.len() - down.len();
     let down: Vec<String> = down.iter().map(ToString::to_string).collect();
+
     (running < quorum).then(|| {
         let down = down.join(", ");
         format!(
@@ -69,7 +73,8 @@ pub fn harm_of_membership(
     })
 }
 
-/// Explains why allowing deletion after a metadata restore could lose archived blocks, if it could.
+/// Explains why allowing deletion after a metadata restore could lose archived blocks. Returns
+/// `None` if no such risk is found.
 ///
 /// `map_version` is the version of the store's current cluster map.
 pub fn harm_of_deletion(answers: &Answers, map_version: u64) -> Option<String> {
@@ -78,6 +83,7 @@ pub fn harm_of_deletion(answers: &Answers, map_version: u64) -> Option<String> {
             "no validator responds, so the chain's archive has not been checked for gaps".into(),
         );
     }
+
     heard(answers).find_map(|status| {
         let name = &status.name;
         let archive = status.archive.as_ref()?;

@@ -37,15 +37,19 @@ fn findings_follow_from_what_validators_say() {
             .map(|n| answer(n, "active", connected))
             .collect::<Vec<_>>()
     };
+
     assert_eq!(codes(&all(4)), [""; 0]);
+
     let mut three = all(3);
     three[3] = silent(4);
     assert_eq!(codes(&three), ["CHAIN_AT_RISK", "VALIDATORS_SILENT"]);
+
     let mut two = all(2);
     two[2] = silent(3);
     two[3] = silent(4);
     assert_eq!(codes(&two), ["CHAIN_STOPPED", "VALIDATORS_SILENT"]);
     assert_eq!(codes(&[silent(1), silent(2)]), ["CHAIN_UNREACHABLE"]);
+
     let mut odd = all(4);
     odd[0] = answer(1, "diverged", 4);
     odd[1] = answer(2, "waiting", 4);
@@ -54,6 +58,7 @@ fn findings_follow_from_what_validators_say() {
         ["CHAIN_AT_RISK", "CHAIN_WAITS", "VALIDATOR_DIVERGED"]
     );
     assert_eq!(codes(&[]), [""; 0], "no chain");
+
     let changed = |connected, change: fn(&mut StatusView)| {
         let mut one = answer(1, "active", connected);
         change(one.1.as_mut().unwrap());
@@ -65,10 +70,12 @@ fn findings_follow_from_what_validators_say() {
         ["", "CHAIN_AT_RISK", "CHAIN_STOPPED"],
         "their quorum is 14"
     );
+
     assert_eq!(
         changed(4, |s| s.clock_ahead_ms = -3000),
         "VALIDATOR_CLOCK_SKEW"
     );
+
     let outdated = |s: &mut StatusView| {
         s.protocol = Some(wmall_chain_base::ProtocolView {
             current: 2,
@@ -89,6 +96,7 @@ fn a_validator_may_stop_if_a_quorum_votes_without_it() {
         harm_of_stop(&all, names)
     };
     let too_few = Some("only 2 of 4 validators would be voting, and a quorum needs 3".into());
+
     assert_eq!(harm("active", &["validator-1"]), None);
     assert_eq!(harm("active", &["validator-1", "validator-2"]), too_few);
     for state in ["rejoining", "updating"] {
@@ -107,6 +115,7 @@ fn the_documentation_has_this_table() {
         )
     };
     let table: String = CHAIN_CHECKS.iter().map(row).collect();
+
     let told = include_str!("../../../../docs/health.md");
     assert!(
         told.contains(&table),
@@ -125,6 +134,7 @@ fn the_runbook_has_a_section_for_each_finding() {
         .lines()
         .filter_map(|line| line.strip_prefix("### "))
         .collect();
+
     assert_eq!(sections, finding_codes());
 }
 
@@ -164,6 +174,7 @@ fn each_condition_of_a_validator_has_a_finding() {
             .map(|f| format!("{}: {}\n", f.code, f.what))
             .collect::<String>()
     };
+
     for (found, expected) in [
         (
             found(|s| s.fork = Some("two blocks 11".into())),
@@ -241,11 +252,13 @@ fn each_condition_of_a_validator_has_a_finding() {
     ] {
         assert!(found.contains(expected), "{found:?} lacks {expected:?}");
     }
+
     assert_eq!(
         found(|s| (s.stalled_ms, s.height) = (31_000, 3)),
         "",
         "a lagging validator halts nothing"
     );
+
     let lost = four(|n, status| status.rejoin = (n > 2).then_some(RejoinView { wait_ms: 0 }));
     assert!(
         halt_of(&lost)
@@ -253,6 +266,7 @@ fn each_condition_of_a_validator_has_a_finding() {
             .ends_with("vote log lost: validator-3, validator-4")
     );
     assert_eq!(halt_of(&four(|_, _| {})), None);
+
     let rejected = four(|_, status| {
         status.seat = None;
         status.connected = 0;
@@ -273,6 +287,7 @@ fn foreign_genesis_blames_no_validator() {
         )
     };
     let answers: Vec<_> = four(|_, _| {}).into_iter().map(foreign).collect();
+
     assert_eq!(
         chain_health(&answers)
             .iter()
@@ -296,6 +311,7 @@ fn deletion_waits_for_a_scan_without_gaps_after_the_restore() {
     };
     let before = archive(None, None, Some(9));
     let after = archive(None, None, Some(69_990));
+
     assert!(harm(before.clone(), before.clone()));
     assert!(
         harm(after.clone(), before),
@@ -324,6 +340,7 @@ fn membership_needs_a_quorum_of_running_validators() {
         answers[3] = silent(4);
         harm_of_membership(&answers, &seats, &keys.map(|n| [n; 32])).is_some()
     };
+
     assert!(
         harm([5, 2, 3, 4], |_, _| {}),
         "a running validator is replaced by one that is not"
@@ -367,6 +384,7 @@ fn only_the_ends_of_a_broken_link_may_stop() {
             .is_none()
     });
     assert_eq!(may_stop, [true, true, false, false]);
+
     assert_eq!(links(0, one_cut).status().findings(&CHAIN_NETWORK), []);
     let findings = links(60_000, one_cut).status().findings(&CHAIN_NETWORK);
     assert_eq!(
@@ -396,6 +414,7 @@ fn a_cut_off_or_lagging_validator_does_not_count_as_voting() {
             status.block_time_ms = 60_000;
         }
     });
+
     for answers in [cut_off, isolated, lagging] {
         let findings = chain_health(&answers);
         assert_eq!(findings[0].code, "CHAIN_AT_RISK");

@@ -61,7 +61,7 @@ impl Witnesses<'_> {
 }
 
 impl Network {
-    /// Starts to count the validators that give one negative response.
+    /// Creates an empty set of witnesses for one negative response.
     pub fn witnesses(&self) -> Witnesses<'_> {
         Witnesses {
             network: self,
@@ -69,7 +69,8 @@ impl Network {
         }
     }
 
-    /// Connects to a validator and verifies the epochs up to its own, so that F is that of the current set.
+    /// Connects to a validator and verifies the epochs up to the validator's epoch, so that F is
+    /// computed from the current validator set.
     pub async fn dial_witness(
         &self,
         validator: &Address,
@@ -79,6 +80,7 @@ impl Network {
             .dialer
             .dial_with_recent_status(validator, limit)
             .await?;
+
         if status.epoch > self.epochs().current() {
             // A validator that cannot prove its epoch adds nothing to what the client knows.
             let _ = tokio::time::timeout(QUICK_CALL_TIMEOUT, self.light_at(&client, status.epoch))
@@ -143,6 +145,7 @@ impl Network {
             Ok(found) => return Ok(found),
             Err(error) => error,
         };
+
         let mut witnesses = self.witnesses();
         let mut responses = FuturesUnordered::new();
         for validator in &self.validators {
@@ -155,6 +158,7 @@ impl Network {
                 Some((validator, status, request(client).await))
             });
         }
+
         // Each kind of negative response needs its own witnesses.
         let mut rejecting = self.witnesses();
         let mut missing = None;
@@ -174,6 +178,9 @@ impl Network {
                 Some(_) | None => {}
             }
         }
+
+        // Report a confirmed negative response first, then an invalid proof, then an unconfirmed
+        // response.
         Err(match (missing, rejection, error) {
             (Some(why), _, _) if witnesses.suffice() => why,
             (_, Some(why), _) if rejecting.suffice() => why,

@@ -9,7 +9,8 @@ use s3s::{S3Result, s3_error};
 use crate::guard::UNSUPPORTED;
 use crate::query::Query;
 
-/// Names are separated by spaces, and `*` ends a prefix. Headers are listed without `x-amz-`.
+/// A list of names separated by spaces. A trailing `*` matches any suffix. Headers are listed
+/// without `x-amz-`.
 type Names = &'static str;
 
 /// Headers that sign, frame or check a request, or that have no effect.
@@ -96,6 +97,7 @@ pub(crate) fn has(names: Names, name: &str) -> bool {
     })
 }
 
+/// Rejects a request that has a query parameter or a header that `operation` does not accept.
 pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
     let (parameters, own_headers) = accepted(operation);
     let is_read = operation.starts_with("Get") || parameters == LISTING;
@@ -105,6 +107,7 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
             "this gateway does not support the {kind} {name:?} in {operation}; nothing was changed"
         ))
     };
+
     for (name, value) in &Query::parse(uri.query().unwrap_or_default()).0 {
         // S3 ignores parameters that start with `x-`, and selects an operation by a parameter without a value.
         if !(has(parameters, name)
@@ -114,9 +117,10 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
             return unknown("parameter", name);
         }
     }
+
     for name in headers.keys().map(http::HeaderName::as_str) {
         let is_accepted = match name.strip_prefix("x-amz-") {
-            // The guard lets these pass only if they turn their feature off.
+            // The guard admits these headers only with a value that turns their feature off.
             Some(_)
                 if UNSUPPORTED
                     .iter()
@@ -135,5 +139,6 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
             return unknown("header", name);
         }
     }
+
     Ok(())
 }

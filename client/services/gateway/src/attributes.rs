@@ -56,6 +56,7 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Attributes> {
         }
     }
     stored.sort();
+
     if stored
         .iter()
         .map(|(name, value)| name.len() + value.len())
@@ -67,6 +68,7 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Attributes> {
             "content headers and user metadata are limited to {MAX_HEADER_BYTES} bytes"
         ));
     }
+
     Ok(Attributes {
         etag: String::new(),
         headers: stored,
@@ -87,6 +89,7 @@ pub(crate) fn checksum(attributes: &Attributes) -> Option<Sum> {
 
 pub(crate) fn add_checksum(attributes: &mut Attributes, sum: Option<Sum>) {
     if let Some((name, value)) = sum {
+        // A composite checksum ends in a hyphen and the number of parts.
         let kind = if value.contains('-') {
             "COMPOSITE"
         } else {

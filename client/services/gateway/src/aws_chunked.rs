@@ -1,7 +1,7 @@
 //! Bounds the chunks of an `aws-chunked` body, each of which `s3s` buffers whole.
 //!
-//! A signed chunk has a size limit. An unsigned chunk is split as it arrives, because some SDKs send a whole object
-//! as one.
+//! A signed chunk has a size limit. An unsigned chunk is split as it arrives, because some SDKs
+//! send a whole object as a single chunk.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use crate::conditions::header;
 const MAX_SIGNED_CHUNK: u64 = 16 << 20;
 /// Maximum length of the line that precedes a chunk, in bytes.
 const MAX_HEADER: usize = 256;
-/// Smaller frames of a signed chunk are merged, because `s3s` keeps each frame by itself.
+/// Frames of a signed chunk below this size are merged, because `s3s` stores each frame separately.
 const MIN_FRAME: usize = 4 << 10;
 
 pub(crate) fn is_chunked(headers: &HeaderMap) -> bool {
@@ -26,19 +26,22 @@ fn is_signed(headers: &HeaderMap) -> bool {
 }
 
 enum Position {
+    /// In the line that precedes a chunk. Holds the bytes read so far.
     Header(Vec<u8>),
-    /// In a chunk, of which this many bytes are left.
+    /// In a chunk's data. Holds the number of bytes left.
     Data(u64),
-    /// In the line break after a chunk, of which this much is left.
+    /// In the line break after a chunk. Holds the bytes still expected.
     End(&'static [u8]),
     Trailers,
 }
 
+/// Parses an `aws-chunked` body incrementally, and reframes it for `s3s`.
 pub(crate) struct Framing {
     is_signed: bool,
     /// Bytes of the declared length that no chunk has claimed yet.
     left: u64,
     at: Position,
+    /// Small frames of a signed body that have not been passed on yet.
     gathered: Vec<u8>,
 }
 
@@ -63,10 +66,11 @@ impl Framing {
         })
     }
 
-    /// Consumes the next bytes of the body, and appends what `s3s` is to read to `out`.
+    /// Consumes the next bytes of the body, and appends the frames for `s3s` to `out`.
     pub(crate) fn feed(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> S3Result {
         let original = bytes.clone();
         let mut split = Vec::new();
+
         while !bytes.is_empty() {
             match &mut self.at {
                 Position::Header(line) => {
@@ -99,6 +103,7 @@ impl Framing {
                 Position::Trailers => split.push(std::mem::take(&mut bytes)),
             }
         }
+
         if !self.is_signed {
             out.extend(split);
         } else if self.gathered.is_empty() && original.len() >= MIN_FRAME {
@@ -109,27 +114,30 @@ impl Framing {
                 out.push_back(std::mem::take(&mut self.gathered).into());
             }
         }
+
         Ok(())
     }
 
-    /// Returns what follows a chunk's header.
+    /// Parses a chunk's header line, checks the chunk's size, and returns the next state.
     fn after(&mut self, line: &[u8]) -> S3Result<Position> {
         let digits = str::from_utf8(line)
             .ok()
             .and_then(|line| line.strip_suffix("\r\n")?.split(';').next());
-        // `s3s` reads only eight digits, and so would find another size in a longer number.
+        // `s3s` reads only eight digits, so it would misread a longer size.
         let digits = digits.filter(|digits| {
             digits.bytes().all(|b| b.is_ascii_hexdigit()) && (digits.len() <= 8 || !self.is_signed)
         });
         let size = digits
             .and_then(|digits| u64::from_str_radix(digits, 16).ok())
             .ok_or_else(malformed)?;
+
         if self.is_signed && size > MAX_SIGNED_CHUNK {
             return Err(s3_error!(
                 EntityTooLarge,
                 "a signed aws-chunked chunk exceeds 16 MiB; send smaller chunks"
             ));
         }
+
         let too_long = || {
             s3_error!(
                 IncompleteBody,
@@ -137,6 +145,7 @@ impl Framing {
             )
         };
         self.left = self.left.checked_sub(size).ok_or_else(too_long)?;
+
         Ok(if size == 0 {
             Position::Trailers
         } else {
@@ -161,11 +170,13 @@ mod tests {
             gathered: vec![],
         };
         let mut out = VecDeque::new();
+
         for part in body.as_bytes().chunks(step) {
             framing
                 .feed(Bytes::copy_from_slice(part), &mut out)
                 .map_err(|error| error.code().as_str().to_string())?;
         }
+
         Ok(String::from_utf8(Vec::from(out).concat()).unwrap())
     }
 
@@ -175,6 +186,7 @@ mod tests {
         for step in 1..40 {
             let whole = format!("{good}{good}0\r\nffffffffff:1\r\n\r\n");
             assert_eq!(feed(true, &whole, step), Ok(whole));
+
             assert_eq!(
                 feed(true, &format!("{good}1000001\r\n"), step),
                 Err("EntityTooLarge".into())

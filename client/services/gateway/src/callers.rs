@@ -1,4 +1,5 @@
-//! Tells callers apart, by access key or else by address, and limits what each of them uses.
+//! Identifies callers by access key or else by IP address, and limits each caller's requests,
+//! bandwidth and memory.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -15,14 +16,14 @@ use crate::conditions::header;
 use crate::config::{ConfigFile, Limits};
 use crate::memory::{Memory, Share};
 
-/// How much of an unused rate a caller can save up.
+/// The burst allowance, as time at the caller's full rate.
 const BURST: Duration = Duration::from_secs(1);
 /// How long a request may be delayed to keep its caller within its rate. Stock clients give up after a few rejections.
 const MAX_DELAY: Duration = Duration::from_secs(2);
 /// Number of callers at which the idle ones are pruned. It exceeds the number of connections.
 const MAX_CALLERS: usize = 16_384;
 
-/// Where a request comes from, as far as trusted proxies tell.
+/// The client address and scheme of a request, taking the headers of trusted proxies into account.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
     pub(crate) address: IpAddr,
@@ -30,8 +31,9 @@ pub(crate) struct Origin {
 }
 
 struct Rate {
+    /// 0 means no limit.
     per_second: u64,
-    /// When everything that was admitted so far is paid off.
+    /// The time by which everything admitted so far would finish at the permitted rate.
     paid_at: Mutex<Instant>,
 }
 
@@ -43,11 +45,13 @@ impl Rate {
         }
     }
 
-    /// Returns how long `amount` has to wait, or `None` without charging it if that exceeds `patience`.
+    /// Charges `amount` and returns how long the caller must wait. If the wait would exceed
+    /// `max_wait`, charges nothing and returns `None`.
     fn charge(&self, amount: u64, patience: Duration) -> Option<Duration> {
         if self.per_second == 0 {
             return Some(Duration::ZERO);
         }
+
         let now = Instant::now();
         let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
         let next =
@@ -58,6 +62,7 @@ impl Rate {
     }
 }
 
+/// The limits that all requests of one caller share.
 pub(crate) struct Caller {
     pub(crate) memory: Arc<Share>,
     running: Arc<Semaphore>,
@@ -87,6 +92,7 @@ impl Caller {
             .bytes
             .charge(bytes as u64, crate::memory::RESUME_WAIT)
             .ok_or_else(too_many)?;
+
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
@@ -110,7 +116,7 @@ pub(crate) struct Callers {
 }
 
 impl Callers {
-    /// One caller may keep half of the `connections` busy.
+    /// Creates the table of callers. One caller may use up to half of `connections` at once.
     pub(crate) fn new(config: &ConfigFile, connections: usize) -> Self {
         Self {
             memory: Memory::new(config.memory),
@@ -130,7 +136,9 @@ impl Callers {
         };
         let mut address = peer.to_canonical();
         let scheme = header(headers, "x-forwarded-proto").filter(|_| is_proxy(address));
-        // Each proxy appends its client. Whatever precedes the last untrusted address may be forged.
+
+        // Each proxy appends its client's address. Entries before the last untrusted address may be
+        // forged.
         let values = headers.get_all("x-forwarded-for").iter().rev();
         for hop in values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b',')) {
             let hop = String::from_utf8_lossy(hop.trim_ascii());
@@ -142,6 +150,7 @@ impl Callers {
                 _ => break,
             }
         }
+
         Origin {
             address,
             is_https: scheme.map_or(self.has_tls, |scheme| scheme == "https"),
@@ -162,10 +171,12 @@ impl Callers {
         } else {
             self.limits.anonymous
         };
+
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= MAX_CALLERS {
             known.retain(|_, caller| Arc::strong_count(caller) > 1);
         }
+
         let caller = known.entry(identity).or_insert_with(|| {
             Arc::new(Caller {
                 memory: self.memory.share(key.is_none()),
@@ -191,6 +202,7 @@ impl Callers {
                 self.max_running
             ));
         };
+
         let Some(delay) = caller.requests.charge(1, MAX_DELAY) else {
             return Err(s3_error!(
                 SlowDown,
@@ -198,6 +210,7 @@ impl Callers {
                 caller.requests.per_second
             ));
         };
+
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
@@ -259,6 +272,7 @@ mod tests {
                 .now_or_never()
                 .unwrap()
         };
+
         let _running = admit("2001:db8::1").unwrap();
         assert!(admit("2001:db8::2").is_err());
         assert!(admit("2001:db8:0:1::1").is_ok());

@@ -9,7 +9,7 @@ pub(crate) fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
     headers.get(name)?.to_str().ok().map(str::trim)
 }
 
-/// What identifies the current content of an object.
+/// The values against which HTTP conditions are evaluated, called validators in RFC 9110.
 pub(crate) struct Validators<'a> {
     pub(crate) etag: &'a str,
     pub(crate) modified_ms: u64,
@@ -52,6 +52,7 @@ impl Validators<'_> {
     pub(crate) fn evaluate(&self, headers: &HeaderMap, prefix: &str) -> Outcome {
         let get = |name: &str| header(headers, &format!("{prefix}{name}"));
         let modified = self.modified_ms / 1000;
+
         let fails = match get("if-match") {
             Some(list) => !self.matches(list, false),
             None => get("if-unmodified-since")
@@ -64,6 +65,7 @@ impl Validators<'_> {
                 .and_then(seconds)
                 .is_some_and(|since| modified <= since),
         };
+
         match (fails, unchanged) {
             (true, _) => Outcome::Failed,
             (false, true) => Outcome::NotModified,
@@ -80,6 +82,7 @@ impl Validators<'_> {
                 |at| at == self.modified_ms / 1000,
             )
         };
+
         let asked =
             header(headers, "range").filter(|_| header(headers, "if-range").is_none_or(holds))?;
         parse_range(asked).map(|(first, last)| match first {
@@ -101,6 +104,7 @@ pub(crate) fn parse_range(text: &str) -> Option<(Option<u64>, Option<u64>)> {
             .all(|b| b.is_ascii_digit())
             .then(|| Some(digits.parse().unwrap_or(u64::MAX))),
     };
+
     match (number(first)?, number(last)?) {
         (None, None) => None,
         (Some(first), Some(last)) if first > last => None,

@@ -15,7 +15,8 @@ use wmall_runtime::tls::TlsFiles;
 /// Minimum of `memory`, which fits the largest single request.
 const MIN_MEMORY: u64 = 128 << 20;
 
-/// Declares the settings once for both types. Programs build a `Config` as a literal, so it cannot gain fields.
+/// Declares the settings that `Config` and `ConfigFile` share. Programs build a `Config` as a
+/// struct literal, so new fields go only into `ConfigFile`.
 macro_rules! settings {
     ($($(#[$attribute:meta])* pub $field:ident: $type:ty,)*) => {
         /// The settings of `gateway.toml`, except those that only [`ConfigFile`] has.
@@ -99,19 +100,19 @@ settings! {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
-    /// For each access key.
+    /// The limit for each access key.
     pub key: RateLimit,
-    /// For each address of anonymous callers.
+    /// The limit for each IP address of anonymous callers.
     pub anonymous: RateLimit,
 }
 
-/// What one caller may use per second. 0 is no limit.
+/// The rate limits of one caller. 0 means no limit.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RateLimit {
-    /// Requests. Further ones get 503.
+    /// Requests per second. Excess requests get status 503.
     pub requests: u64,
-    /// Bytes of objects, in both directions together. Transfers are slowed down to it.
+    /// Object bytes per second, uploads and downloads together. Transfers are slowed to this rate.
     #[serde(with = "wmall_runtime::human::size")]
     pub bytes: u64,
 }
@@ -162,7 +163,7 @@ impl Config {
         }
     }
 
-    /// Like [`ConfigFile::load`], without the further settings.
+    /// Like [`ConfigFile::load`], but drops the settings that only `ConfigFile` has.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         ConfigFile::load(path).map(Self::from)
     }
@@ -189,6 +190,7 @@ impl ConfigFile {
         config::beside(path, &mut loaded.identity_dir);
         loaded.tls.iter_mut().for_each(|tls| tls.beside(path));
         loaded.ops.iter_mut().for_each(|ops| ops.beside(path));
+
         loaded.validate().map_err(|why| ConfigError::Invalid {
             path: path.display().to_string(),
             why: why.into(),

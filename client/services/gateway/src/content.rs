@@ -26,7 +26,8 @@ use crate::memory::{self, Lease, RESUME_WAIT};
 /// How long a download waits while its chunk makes no progress. It is shorter than the read timeouts of S3 clients, so that
 /// they get a status code.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
-/// Interval at which a download checks that its caller may still read the file. No data node sees a cached chunk.
+/// Interval at which a download checks that its caller may still read the file. Cached chunks
+/// bypass the access checks of the data nodes.
 const RECHECK: Duration = Duration::from_secs(1);
 /// Bytes that one download reads ahead. It is the largest chunk size.
 const WINDOW_BYTES: u64 = 16 << 20;
@@ -35,16 +36,18 @@ const MAX_WINDOW_CHUNKS: u64 = 16;
 /// Longest range that is read by leaves instead of whole chunks.
 const MAX_LEAF_RANGE: u64 = 2 * LEAF as u64;
 
-/// Received buffers that are shorter on average are merged, because each costs a write.
+/// Received buffers are merged if their average length is below this size, because each buffer
+/// costs a write.
 const MIN_BUFFER_BYTES: usize = 16 << 10;
 
-/// Bytes in the buffers in which they arrived.
+/// The bytes of a chunk or leaf, as a sequence of buffers.
 type Buffers = Arc<[Bytes]>;
 
 fn length(buffers: &[Bytes]) -> usize {
     buffers.iter().map(Bytes::len).sum()
 }
 
+/// Returns `range` of the concatenated buffers, without copying.
 fn cut(buffers: &[Bytes], mut range: Range<usize>) -> Vec<Bytes> {
     let slices = buffers.iter().map(|buffer| {
         let slice = buffer.slice(range.start.min(buffer.len())..range.end.min(buffer.len()));
@@ -54,7 +57,8 @@ fn cut(buffers: &[Bytes], mut range: Range<usize>) -> Vec<Bytes> {
     slices.filter(|slice| !slice.is_empty()).collect()
 }
 
-/// Prepares a chunk for the cache. A short chunk is copied too, because its buffer may hold other chunks.
+/// Prepares a chunk for the cache by merging small buffers. A short chunk is always copied, because
+/// its buffer may hold other chunks.
 fn compact(buffers: Vec<Bytes>) -> Buffers {
     if length(&buffers) < MIN_BUFFER_BYTES * buffers.len().max(64) {
         [buffers.concat().into()].into()
@@ -119,21 +123,23 @@ impl AsRef<[u8]> for Leased {
     }
 }
 
-/// A part that was cached, or a task that reads it. The task makes progress while the client is slow.
+/// The requested bytes of one chunk: either from the cache, or a task that reads them. The task
+/// makes progress even while the client is slow.
 type Part = Either<Vec<Bytes>, (Progress, AbortOnDropHandle<Result<Vec<Bytes>, ClientError>>)>;
 
 /// Where the memory for the current chunk of a download comes from.
 #[derive(Clone, Copy)]
 pub(crate) enum Budget {
-    /// The download waits for it.
+    /// The download waits for memory from the shared budget.
     Shared,
-    /// The caller has reserved it. Callers that wait for memory while they hold some could block each other.
+    /// The caller has reserved the memory in advance. Callers that hold memory while they wait for
+    /// more could deadlock.
     Reserved,
 }
 
 struct Download {
     content: Arc<Content>,
-    /// Acts for the caller.
+    /// The store client that has the caller's rights.
     client: Client,
     caller: Arc<Caller>,
     /// The rest of the current chunk.
@@ -147,8 +153,10 @@ struct Download {
     opener: Option<Opener>,
     /// Numbers of the chunks that are not in `ahead` yet.
     numbers: Range<usize>,
+    /// The reads that have been started, in order, each with its memory.
     ahead: VecDeque<(Part, Option<Lease>)>,
     budget: Budget,
+    /// How long the next chunk may wait for memory.
     wait: Duration,
 }
 
@@ -157,13 +165,16 @@ impl Download {
         while self.ready.is_empty() && !(self.numbers.is_empty() && self.ahead.is_empty()) {
             Box::pin(self.next_chunk()).await?;
         }
+
         let Some(mut bytes) = self.ready.pop_front() else {
             return Ok(None);
         };
-        // A copy does not reach the client.
+
+        // A server-side copy sends no bytes to the client, so it is not rate-limited.
         if matches!(self.budget, Budget::Reserved) {
             return Ok(Some(bytes));
         }
+
         if bytes.len() > self.caller.step() {
             self.ready.push_front(bytes.split_off(self.caller.step()));
         }
@@ -187,11 +198,13 @@ impl Download {
             }
             self.checked = Instant::now();
         }
+
         let window =
             (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
         while !self.numbers.is_empty() && self.ahead.len() < window {
             let memory = &self.caller.memory;
             let length = self.file.chunk_length(self.numbers.start);
+            // Only the current chunk waits for memory. Reading ahead uses spare memory.
             let lease = match (self.ahead.is_empty(), self.budget) {
                 (true, Budget::Shared) => Some(memory.take(length.into(), self.wait).await?),
                 (true, Budget::Reserved) => None,
@@ -203,10 +216,12 @@ impl Download {
             self.ahead.push_back((self.read(self.numbers.start), lease));
             self.numbers.start += 1;
         }
+
         self.wait = RESUME_WAIT;
         let Some((part, mut lease)) = self.ahead.pop_front() else {
             return Ok(());
         };
+
         let mut buffers = match part {
             Either::Left(bytes) => bytes,
             Either::Right((progress, task)) => {
@@ -222,17 +237,20 @@ impl Download {
                     .s3()?
             }
         };
+
         if let Some(opener) = &mut self.opener {
             for buffer in &mut buffers {
                 *buffer = opener.push(buffer).map_err(ClientError::from).s3()?;
             }
         }
+
         let bytes = length(&buffers) as u64;
         if bytes <= MAX_LEAF_RANGE && self.file.size() > MAX_LEAF_RANGE {
             // A slice would keep its whole buffer in memory.
             buffers = vec![buffers.concat().into()];
             lease.iter_mut().for_each(|lease| _ = lease.resize(bytes));
         }
+
         let lease = Arc::new(lease);
         self.ready.extend(
             buffers
@@ -253,19 +271,23 @@ impl Download {
         let client = self.client.clone();
         let file = self.file.clone();
         let pool = self.pool;
+
         let id = self.file.chunks()[number];
         let length = self.file.chunk_length(number);
         let offset = number as u64 * u64::from(self.file.chunk_size());
         let within = self.range.start.saturating_sub(offset) as usize
             ..(self.range.end - offset).min(length.into()) as usize;
+
         if let Some(chunk) = content.cache.get(&(id, None)) {
             return Either::Left(cut(&chunk, within));
         }
+
         let by_leaves = self.range.end - self.range.start <= MAX_LEAF_RANGE
             && u64::from(length) > 2 * MAX_LEAF_RANGE;
         let Ok(progress) = content.reads.get_or_insert_with(&id, || {
             Ok::<_, std::convert::Infallible>(Progress::default())
         });
+
         Either::Right((
             progress.clone(),
             AbortOnDropHandle::new(wmall_tasks::spawn(async move {
@@ -275,6 +297,7 @@ impl Download {
                 {
                     return Ok(vec![bytes]);
                 }
+
                 let reading = progress
                     .track(client.read_chunk_parts(pool, &file, number))
                     .map(|read| read.map(compact));
@@ -313,8 +336,8 @@ impl Content {
         }
     }
 
-    /// Streams a range that lies within a file, which `client` has just looked up. With `keys`, the file is decrypted,
-    /// and the range is one of its content, to which it is clamped.
+    /// Streams a range that lies within a file, which `client` has just looked up. With `keys`, the
+    /// file is decrypted, and the range refers to the plaintext and is clamped to its size.
     pub(crate) fn stream(
         self: &Arc<Self>,
         client: &Client,
@@ -327,12 +350,14 @@ impl Content {
             keys.map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())));
         let opener = opener.transpose().map_err(ClientError::from).s3()?;
         let range = opener.as_ref().map_or(range, Opener::stored_range);
+
         let size = u64::from(file.chunk_size());
         let numbers = if range.is_empty() {
             0..0
         } else {
             (range.start / size) as usize..range.end.div_ceil(size) as usize
         };
+
         let download = Download {
             content: self.clone(),
             client: client.clone(),
@@ -348,12 +373,14 @@ impl Content {
             budget,
             wait: memory::WAIT,
         };
+
         let next = async |mut download: Box<Download>| {
             Ok(download.next().await?.map(|bytes| (bytes, download)))
         };
         Ok(stream::try_unfold(Box::new(download), next).boxed())
     }
 
+    /// Reads the range `within` of a chunk leaf by leaf. Returns `None` if a leaf cannot be read.
     async fn leaves(
         &self,
         client: &Client,
@@ -374,6 +401,7 @@ impl Content {
                     .ok()?[0],
             );
         }
+
         let start = within.start % LEAF;
         Some(Bytes::from(bytes).slice(start..start + within.len()))
     }
@@ -398,6 +426,7 @@ mod tests {
         let cache = cache(64 << 20);
         let chunk = Bytes::from(vec![0; 4 << 20]);
         let key = |number: u8| (ChunkId([number; 32]), None);
+
         (0..100).for_each(|number| cache.insert(key(number), [chunk.clone()].into()));
         assert!((96..100).all(|number| cache.contains_key(&key(number))));
         assert!(cache.weight() <= 64 << 20);

@@ -62,7 +62,7 @@ impl Gateway {
     }
 }
 
-/// One request. It lives until the last byte of the response is sent.
+/// The state of one request. It lives until the last byte of the response is sent.
 pub(crate) struct Call {
     pub(crate) gateway: Arc<Gateway>,
     pub(crate) session: OnceLock<Arc<Session>>,
@@ -73,7 +73,8 @@ pub(crate) struct Call {
     pub(crate) is_long: Notify,
     /// Set if the request exceeded one of its caller's limits.
     pub(crate) is_throttled: AtomicBool,
-    /// The status of the result, which may follow a 200.
+    /// The HTTP status of the operation's result. A long operation may have sent 200 before its
+    /// result was known.
     pub(crate) status: OnceLock<u16>,
     admitted: OnceLock<(Arc<Caller>, OwnedSemaphorePermit)>,
     memory: Mutex<Vec<Lease>>,
@@ -108,6 +109,7 @@ impl Call {
                 .session
                 .set(self.gateway.sessions.get(&credentials.access_key).await?);
         }
+
         let admitted = self
             .gateway
             .callers
@@ -139,7 +141,8 @@ impl Call {
         })
     }
 
-    /// Returns the caller's user. Buckets and objects have no owner, and clients expect one.
+    /// Returns the caller's user as the owner. Buckets and objects have no owner here, but S3
+    /// clients expect one.
     pub(crate) fn owner(&self) -> Option<s3s::dto::Owner> {
         let user = self.session.get()?.grant.user.to_string();
         Some(s3s::dto::Owner {
@@ -156,6 +159,7 @@ impl Call {
         } else {
             format!("{bucket}/{key}")
         };
+
         format!(
             "{}://{host}/{}",
             if self.origin.is_https {
@@ -188,6 +192,7 @@ impl Call {
             .map_or(&self.gateway.sessions.anonymous, |session| &session.client)
     }
 
+    /// Looks up a version of an object. A delete marker is an error.
     pub(crate) async fn version(
         &self,
         wanted: &VersionRef,
@@ -205,6 +210,7 @@ impl Call {
         }
     }
 
+    /// Looks up a version of an object, with its complete manifest and its decryption keys, if any.
     pub(crate) async fn object(&self, wanted: &VersionRef, with_parts: bool) -> S3Result<Object> {
         let (
             ResolvedObject {
@@ -215,17 +221,20 @@ impl Call {
             },
             info,
         ) = self.version(wanted, with_parts).await?;
+
         let keys = self
             .client()
             .seal_keys(&wanted.bucket)
             .await
             .s3()?
             .map(|keys| keys.for_object(attributes.as_ref()));
+
         let manifest = self
             .gateway
             .manifests
             .complete(self.client(), &self.caller()?.memory, file, pool)
             .await?;
+
         Ok(Object {
             record,
             attributes,

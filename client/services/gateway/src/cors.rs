@@ -1,4 +1,4 @@
-//! Lets web pages of other origins use a bucket, by its CORS rules.
+//! Applies a bucket's CORS rules, which let web pages of other origins use the bucket.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,6 +30,7 @@ pub(crate) fn check(rules: &[CORSRule]) -> S3Result {
             "a bucket can have 1 to {MAX_RULES} CORS rules"
         ));
     }
+
     for rule in rules {
         if let Some(method) = rule
             .allowed_methods
@@ -41,6 +42,7 @@ pub(crate) fn check(rules: &[CORSRule]) -> S3Result {
                 "a CORS rule cannot allow the method {method:?}"
             ));
         }
+
         let mut patterns = rule.allowed_origins.iter().chain(
             rule.allowed_headers
                 .iter()
@@ -56,6 +58,7 @@ pub(crate) fn check(rules: &[CORSRule]) -> S3Result {
             ));
         }
     }
+
     Ok(())
 }
 
@@ -86,6 +89,7 @@ fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<
             && rule.allowed_methods.iter().any(|allowed| allowed == method)
             && asked.split(',').map(str::trim).all(allows_header)
     })?;
+
     let is_for_all = rule.allowed_origins.iter().any(|pattern| pattern == "*");
     let mut headers = HeaderMap::new();
     for (name, value) in [
@@ -113,6 +117,7 @@ fn allow(rules: &[CORSRule], origin: &str, method: &str, asked: &str) -> Option<
             set(&mut headers, &format!("access-control-{name}"), value);
         }
     }
+
     Some(headers)
 }
 
@@ -148,20 +153,24 @@ impl Cors {
         let Ok(bucket) = BucketName::new(bucket) else {
             return Ok(None);
         };
+
         let cached = || {
             self.known
                 .get(&bucket)
                 .filter(|(at, _)| at.elapsed() < TTL)
                 .map(|(_, rules)| rules)
         };
+
         let loading = async {
             let waiting = tokio::time::timeout(LOOKUP_WAIT, self.lookups.acquire());
             let _permit = waiting
                 .await
                 .map_err(|_| s3_error!(SlowDown, "the CORS rules cannot be read now"))?;
+            // Another request may have loaded the rules during the wait.
             if let Some(rules) = cached() {
                 return Ok(rules);
             }
+
             let started = Instant::now();
             let text = match client.document(bucket.clone(), Document::Cors).await {
                 Err(error) if error.code() == ErrorCode::NotFound => None,
@@ -175,10 +184,12 @@ impl Cors {
             self.known.insert(bucket.clone(), (started, rules.clone()));
             S3Result::<_>::Ok(rules)
         };
+
         let rules = match cached() {
             Some(rules) => rules,
             None => Box::pin(loading).await?,
         };
+
         let method = header(asked, REQUEST_METHOD).unwrap_or(method.as_str());
         Ok(allow(
             &rules,

@@ -67,6 +67,7 @@ impl Digests {
                 .filter(|md5| md5.len() == 16);
             decoded.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is not 16 bytes in base64"))
         };
+
         let trailer = header(headers, "x-amz-trailer")
             .map(|name| algorithm(name.to_lowercase().trim_start_matches(PREFIX)))
             .transpose()?;
@@ -80,6 +81,7 @@ impl Digests {
             .chain(trailer)
             .chain(required)
             .collect();
+
         named.dedup();
         if named.len() > 1 {
             return Err(s3_error!(
@@ -88,6 +90,7 @@ impl Digests {
                 named.join(" and ")
             ));
         }
+
         Ok(Self {
             md5: Md5::new(),
             expected_md5: headers.get("content-md5").map(md5).transpose()?,
@@ -112,6 +115,7 @@ impl Digests {
         if self.expected_md5.is_some_and(|expected| expected != md5) {
             return Err(s3_error!(BadDigest, "the body does not match Content-MD5"));
         }
+
         let trailer = self
             .algorithm
             .and_then(|name| header(trailers, &format!("{PREFIX}{name}")));
@@ -121,6 +125,7 @@ impl Digests {
                 "the trailers are not those that x-amz-trailer announced"
             ));
         }
+
         match &sum {
             Some((name, actual))
                 if [self.expected.as_deref(), trailer]
@@ -138,20 +143,23 @@ impl Digests {
     }
 }
 
-/// Returns the checksum of a multipart object from those of its parts, each with its size. A `full` checksum is that
-/// of the whole content, which only a CRC can give. The other kind is the checksum of the parts' checksums.
+/// Computes the checksum of a multipart object from the checksum and size of each part. If `full`
+/// is set, the result is the checksum of the whole content, which is possible only for a CRC.
+/// Otherwise it is the checksum of the parts' checksums.
 pub(crate) fn combine(algorithm: &str, full: bool, parts: &[(Vec<u8>, u64)]) -> Option<String> {
     if !full {
         let mut hasher = hasher(Some(algorithm));
         parts.iter().for_each(|(sum, _)| hasher.update(sum));
         return Some(format!("{}-{}", finalize(hasher)?, parts.len()));
     }
+
     let (crc, width) = match algorithm {
         "crc32" => (CrcAlgorithm::Crc32IsoHdlc, 4),
         "crc32c" => (CrcAlgorithm::Crc32Iscsi, 4),
         "crc64nvme" => (CrcAlgorithm::Crc64Nvme, 8),
         _ => return None,
     };
+
     let numbers = parts.iter().map(|(sum, size)| {
         (
             sum.iter().fold(0, |n, byte| n << 8 | u64::from(*byte)),
@@ -181,6 +189,7 @@ mod tests {
                     part.len() as u64,
                 )
             });
+
             assert_eq!(combine(name, true, &parts), Some(sum("onethree")));
         }
     }

@@ -14,7 +14,7 @@ pub(crate) fn custom(code: &'static str, status: StatusCode, message: String) ->
     error
 }
 
-/// The error of reading a setting that does not exist.
+/// Builds the error for reading a setting that does not exist.
 pub(crate) fn not_configured(code: &'static str) -> S3Error {
     custom(
         code,
@@ -42,7 +42,8 @@ pub(crate) fn recode(mut error: S3Error, from: S3, to: S3) -> S3Error {
     error
 }
 
-/// Tells a missing version from a missing object.
+/// Refines `NoSuchKey`: it becomes `NoSuchVersion` if a version was requested, and otherwise gets
+/// the header `x-amz-delete-marker: false`.
 pub(crate) fn for_version(error: S3Error, wanted: &VersionRef) -> S3Error {
     match wanted.version {
         None if *error.code() == S3::NoSuchKey => {
@@ -76,7 +77,8 @@ pub(crate) fn sha256_mismatch() -> S3Error {
     )
 }
 
-/// The error of a gateway that is revoked or expired. Another gateway may serve the caller.
+/// Builds the error for a gateway whose certificate is revoked or expired. The error is retryable,
+/// because another gateway may serve the caller.
 pub(crate) fn gateway_rejected() -> S3Error {
     S3Error::with_message(
         S3::SlowDown,
@@ -89,12 +91,13 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         ClientError::Cluster(error) => error.reason.clone(),
         other => other.to_string(),
     };
+
     let code = match error.code() {
         ErrorCode::NotFound if Mark::NO_BUCKET.is_on(&reason) => S3::NoSuchBucket,
         ErrorCode::NotFound if Mark::NO_UPLOAD.is_on(&reason) => S3::NoSuchUpload,
         ErrorCode::NotFound => S3::NoSuchKey,
         ErrorCode::Locked => S3::AccessDenied,
-        // The reason names the metadata nodes.
+        // The cluster's reason names the metadata nodes, so it is replaced.
         ErrorCode::Denied => {
             let message = "the access key lacks the scope or right for this request, or the caller has no key and the object is not public, \
                  or the bucket is sealed and this gateway is not among its readers";
@@ -113,7 +116,7 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         ErrorCode::NotEmpty => S3::BucketNotEmpty,
         ErrorCode::BadRequest | ErrorCode::OutOfBounds | ErrorCode::Unsafe => S3::InvalidArgument,
         ErrorCode::Unsupported => S3::NotImplemented,
-        // These reasons name nodes and addresses, which are not the caller's business.
+        // These reasons name nodes and addresses, which the caller must not see.
         code => {
             tracing::warn!(name: "a_gateway_request_failed", %error, "a request failed in the cluster");
             let is_bug = matches!(code, ErrorCode::Internal | ErrorCode::Corrupt);
@@ -129,6 +132,7 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
             );
         }
     };
+
     S3Error::with_message(code, reason)
 }
 
@@ -149,6 +153,7 @@ pub(crate) fn annotate(xml: &str, request_id: &str, region: &str) -> String {
             "the body is not the XML that this operation takes",
         ),
     ];
+
     let known = MESSAGES
         .iter()
         .find(|(code, _)| xml.contains(&format!("<Code>{code}<")) && !xml.contains("<Message>"));

@@ -26,7 +26,7 @@ use crate::read::{Read, Reads};
 use crate::request_body::Content;
 use crate::{cors, keep_alive, request_body, s3, signature_v2};
 
-/// What a connection is doing.
+/// The state that a connection shares with its requests and with the server.
 #[derive(Default)]
 pub(crate) struct Activity {
     pub(crate) busy: AtomicBool,
@@ -41,6 +41,7 @@ impl s3s::validation::NameValidation for Names {
     }
 }
 
+/// The entry point of every HTTP request.
 pub(crate) struct Front {
     gateway: Arc<Gateway>,
     service: S3Service,
@@ -52,6 +53,7 @@ impl Front {
     pub(crate) fn new(gateway: Arc<Gateway>) -> Self {
         let mut limits = s3s::config::S3Config::default();
         limits.xml_max_body_size = s3::MAX_XML_BYTES as usize;
+
         let mut service = S3ServiceBuilder::new(s3::Operations);
         service.set_config(Arc::new(s3s::config::StaticConfigProvider::new(Arc::new(
             limits,
@@ -61,6 +63,7 @@ impl Front {
         service.set_route(Reads);
         service.set_host(gateway.hosts.clone());
         service.set_validation(Names);
+
         Self {
             gateway,
             service: service.build(),
@@ -92,12 +95,14 @@ impl Front {
             length: None,
             aborted: false,
         };
+
         let waits_to_send = request.headers().contains_key("expect");
         let is_empty = hyper::body::Body::is_end_stream(request.body());
         let (bucket, _) = self
             .gateway
             .hosts
             .place(request.headers(), request.uri().path());
+
         let admitted = if sending.method == Method::OPTIONS {
             call.sign_in(None).await
         } else {
@@ -116,6 +121,7 @@ impl Front {
             }
             Err(error) => Err(error),
         };
+
         let mut response = match allowed {
             Err(error) => conclude(&call, &id, Err(error)),
             Ok(allowed) if sending.method == Method::OPTIONS => {
@@ -130,6 +136,7 @@ impl Front {
                 response
             }
         };
+
         let status = response.status().as_u16();
         let headers = response.headers_mut();
         set(
@@ -145,10 +152,13 @@ impl Front {
         set(headers, "x-content-type-options", "nosniff");
         set(headers, "x-amz-request-id", &id);
         set(headers, "x-amz-bucket-region", &self.gateway.region);
-        // After a response without `100 Continue`, botocore misreads the next one on the same connection.
+
+        // After a response without `100 Continue`, botocore misreads the next response on the same
+        // connection.
         if waits_to_send && (is_empty || status >= 300) {
             set(headers, "connection", "close");
         }
+
         let declared = crate::conditions::header(headers, "content-length")
             .and_then(|length| length.parse().ok());
         sending.length = if sending.method == Method::HEAD {
@@ -191,25 +201,32 @@ impl Front {
             (&Method::PUT, _) if query.get("policy").is_some() => Content::Policy,
             _ => Content::Xml,
         };
-        // The body is checked against the headers that the guard adds, and is drained also after a rejection.
+
+        // The guard runs first, because the body is checked against headers that the guard adds.
+        // Its error is returned only after the body is wrapped, so that a rejected body is still
+        // drained.
         let signed = guard::check(&mut head.headers, &query, &self.gateway.region);
         let body = request_body::bounded(body, &head.headers, &content, call.clone())?;
         if self.gateway.is_rejected.load(Relaxed) {
             return Err(crate::error::gateway_rejected());
         }
         let signed = signed?;
+
         if is_form {
             return Box::pin(s3::form::upload(call, &head, body)).await;
         }
+        // The guard may have copied a form's content type from the query into the headers.
         if s3::form::is_form(&head) {
             return Err(s3_error!(
                 InvalidRequest,
                 "a form's type must be sent as a header"
             ));
         }
+
         if signed == Signed::V2 {
             Box::pin(signature_v2::verify(call, &mut head, &query)).await?;
         }
+
         let wants_attributes = query.get("attributes").is_some();
         if matches!(head.method, Method::GET | Method::HEAD)
             && let Some(read) =
@@ -218,11 +235,13 @@ impl Front {
             head.extensions.insert(read);
         }
         head.extensions.insert(call.clone());
+
         let response = self.service.call(Request::from_parts(head, body)).await;
         let mut response =
             response.map_err(|_| s3_error!(InternalError, "cannot build the response"))?;
+
         crate::xml::append_children(&mut response);
-        // `s3s` quotes every ETag, but `GetObjectAttributes` has it bare.
+        // `s3s` quotes every ETag, but `GetObjectAttributes` must return the ETag without quotes.
         if let Some(xml) = response.body().bytes().filter(|_| wants_attributes) {
             *response.body_mut() = String::from_utf8_lossy(&xml)
                 .replace("<ETag>\"", "<ETag>")
@@ -233,7 +252,8 @@ impl Front {
     }
 }
 
-/// Turns a result into its response.
+/// Builds the response for a result, and records its status. An error in the request body overrides
+/// the result.
 fn conclude(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response<Body> {
     let result = call
         .body_error
@@ -248,6 +268,7 @@ fn conclude(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response
             *response.status_mut() = http::StatusCode::INTERNAL_SERVER_ERROR;
             response
         });
+
     let status = *call.status.get_or_init(|| response.status().as_u16());
     if let Some(xml) = response.body().bytes().filter(|_| status >= 400) {
         *response.body_mut() =
@@ -263,6 +284,7 @@ fn preflight(asked: &HeaderMap, allowed: Option<HeaderMap>) -> S3Result<Response
             "a preflight request needs Origin and Access-Control-Request-Method"
         ));
     }
+
     let mut response = Response::new(Body::empty());
     *response.headers_mut() = allowed.ok_or_else(|| {
         s3_error!(
@@ -320,6 +342,7 @@ impl Drop for Sending {
     fn drop(&mut self) {
         /// The status that nginx logs for a client that left before the response.
         const CLIENT_LEFT: u16 = 499;
+
         self.activity.busy.store(false, Relaxed);
         let took = self.started.elapsed();
         let access = Access {

@@ -58,6 +58,7 @@ pub(crate) fn check(headers: &mut HeaderMap, query: &Query, region: &str) -> S3R
         false if check_signature(headers, query, region)? => Signed::V4,
         false => Signed::Not,
     };
+
     if signed != Signed::Not {
         add_hoisted(headers, query)?;
     }
@@ -72,6 +73,7 @@ fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
             "a request can have at most {MAX_PARAMETERS} parameters"
         ));
     }
+
     for (name, value) in &query.0 {
         let name = name.to_lowercase();
         let is_header = name.strip_prefix("x-amz-").map_or(
@@ -85,6 +87,7 @@ fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
         {
             continue;
         }
+
         if !headers.contains_key(&name) {
             set(headers, &name, value);
         }
@@ -98,6 +101,8 @@ fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
     Ok(())
 }
 
+/// Checks the format, scope and signed headers of a V4 signature, and returns whether the request
+/// has one. `s3s` verifies the signature itself later.
 fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result<bool> {
     let authorization = header(headers, "authorization");
     if authorization.is_some_and(|value| !value.starts_with(ALGORITHM)) {
@@ -106,6 +111,7 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
             "only the signatures AWS4-HMAC-SHA256 and V2 are supported"
         ));
     }
+
     let (credential, signed) = match (query.get("X-Amz-Signature"), authorization) {
         (None, None) if !headers.contains_key("authorization") => return Ok(false),
         (Some(_), None) => {
@@ -151,6 +157,7 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
             ));
         }
     };
+
     let scope: Vec<&str> = credential.unwrap_or_default().split('/').collect();
     // Clients ask for a bucket's region with a signature for the default region.
     let is_right = |signed: &str| {
@@ -162,6 +169,7 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
             "the request must be signed for the service s3 in the region '{region}'"
         ));
     }
+
     let must_be_signed = |name: &&str| {
         *name == "host" || (name.starts_with("x-amz-") && *name != "x-amz-content-sha256")
     };
@@ -184,6 +192,7 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
     }
 }
 
+/// Rejects headers that are too large in total, or that ask for an unsupported feature.
 pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
     if headers
         .iter()
@@ -196,6 +205,7 @@ pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
             "the headers exceed {MAX_HEADER_BYTES} bytes"
         ));
     }
+
     let unsupported = |what: &str| {
         Err(s3_error!(
             NotImplemented,
@@ -223,6 +233,7 @@ pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
                 .try_for_each(|(_, what)| unsupported(what))?,
         }
     }
+
     Ok(())
 }
 
@@ -244,6 +255,7 @@ mod tests {
                 lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
             check(&mut headers.into_iter().collect(), &Query::parse(""), "r").is_ok()
         };
+
         assert!(passes("host;x-amz-copy-source"));
         for signed in [
             "host",

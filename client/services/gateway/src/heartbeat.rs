@@ -17,7 +17,7 @@ use wmall_transport::Identity;
 use crate::context::Gateway;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// How long a request counts in the reports.
+/// The period of traffic that each report covers.
 const WINDOW: Duration = Duration::from_secs(60);
 
 pub(crate) struct Heartbeat {
@@ -47,7 +47,8 @@ fn validity_of(certificate: &[u8]) -> Option<Validity> {
 }
 
 impl Heartbeat {
-    /// Runs until it is dropped. Also keeps the cluster map, the clock and the revocations current.
+    /// Sends heartbeats until the future is dropped. Also keeps the cluster map, the clock and the
+    /// revocations current.
     pub(crate) async fn run(mut self) {
         let mut totals = VecDeque::from([(Instant::now(), Traffic::default())]);
         loop {
@@ -55,6 +56,7 @@ impl Heartbeat {
             totals.retain(|(at, _)| at.elapsed() < WINDOW);
             totals.push_back((Instant::now(), total));
             let traffic = self.gateway.observer.since(totals[0].1);
+
             let identity =
                 Identity::load(&self.identity_dir).map(|identity| identity.peer().clone());
             let report = GatewayReport {
@@ -70,12 +72,14 @@ impl Heartbeat {
                     }
                 }),
             };
+
             let (mapped, reported, _) = tokio::join!(
                 self.store.current_topology(),
                 self.store.report_gateway(Some(report)),
                 self.store.report_traffic(traffic)
             );
             let error = mapped.and(reported).err();
+
             self.gateway.is_rejected.store(
                 error
                     .as_ref()
@@ -89,6 +93,7 @@ impl Heartbeat {
                 .send_replace(error.map_or(Readiness::Ready, |error| {
                     Readiness::NotReady(error.to_string())
                 }));
+
             supervisor::alive();
             tokio::time::sleep(INTERVAL).await;
         }

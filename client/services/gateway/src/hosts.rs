@@ -14,7 +14,7 @@ use wmall_proto::{BucketName, ErrorCode};
 use crate::conditions::header;
 use crate::error::from_cluster;
 
-/// First component of the path of a file by id. It is not a valid bucket name.
+/// The first path component of a request for a file by its id. It is not a valid bucket name.
 pub(crate) const CID_BUCKET: &str = "_cid";
 const MAX_NAMES: usize = 1024;
 const ABSENT_TTL: Duration = Duration::from_secs(1);
@@ -35,8 +35,9 @@ impl Hosts {
         }
     }
 
-    /// Rejects a request whose host, outside the domain, starts with one bucket, and whose path starts with another. It
-    /// is probably meant for the first, and would be served from the second.
+    /// Rejects an ambiguous request: its host is outside `domain` but starts with a bucket's name,
+    /// and its path names another bucket. The client probably means the bucket in the host, but
+    /// would be served the bucket in the path.
     pub(crate) async fn check(
         &self,
         anonymous: &Client,
@@ -55,6 +56,7 @@ impl Hosts {
         {
             return Ok(());
         }
+
         let names = Vec::from_iter(
             host.match_indices('.')
                 .filter_map(|(at, _)| BucketName::new(&host[..at]).ok()),
@@ -68,6 +70,7 @@ impl Hosts {
             {
                 continue;
             }
+
             let started = Instant::now();
             match anonymous.is_public(name.clone()).await {
                 Err(error) if error.code() == ErrorCode::NotFound => {
@@ -85,6 +88,7 @@ impl Hosts {
                 }
             }
         }
+
         Ok(())
     }
 

@@ -28,7 +28,8 @@ fn link(name: &str) -> Option<String> {
         .then(|| format!("<a href=\"{}\">{text}</a>\n", encode_path(name)))
 }
 
-/// Returns the links of one page, and the cursor of the next. Returns `None` if there are no entries.
+/// Returns the links of one page, and the cursor of the next page. Returns `None` if there are no
+/// entries.
 async fn page(
     call: &Call,
     bucket: &BucketName,
@@ -63,12 +64,14 @@ pub(crate) async fn index(
         }
         found => found.unwrap_or_default(),
     };
+
     call.reserve(if next.is_some() {
         LISTING_BYTES
     } else {
         first.len() as u64
     })
     .await?;
+
     let rest = stream::try_unfold(next, move |after| {
         let call = call.clone();
         let bucket = bucket.clone();
@@ -81,6 +84,7 @@ pub(crate) async fn index(
             }
         }
     });
+
     let parts = stream::iter([Ok(HEAD.into()), Ok(first)])
         .chain(rest)
         .chain(stream::iter([Ok(FOOT.into())]));
@@ -92,6 +96,7 @@ pub(crate) async fn index(
         "content-type",
         "text/html; charset=utf-8",
     );
+
     Ok(response)
 }
 

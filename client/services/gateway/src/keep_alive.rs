@@ -1,5 +1,5 @@
-//! Keeps the client of a long operation waiting, as Amazon S3 does: the response begins with 200 and white space, and its body
-//! ends with the result or the error.
+//! Keeps the client of a long operation from timing out, as Amazon S3 does. The response begins
+//! with status 200 and white space, and its body ends with the result or the error.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -25,6 +25,7 @@ pub(crate) async fn respond(
         response = &mut responding => return response,
         () = async { is_long.await; tokio::time::sleep(interval).await } => {}
     }
+
     let rest = stream::unfold(Some(responding), move |responding| async move {
         let mut responding = responding?;
         let Ok(response) = tokio::time::timeout(interval, &mut responding).await else {
@@ -40,6 +41,7 @@ pub(crate) async fn respond(
             None,
         ))
     });
+
     let parts = stream::iter([Bytes::from_static(DECLARATION)]).chain(rest);
     let mut response = Response::new(crate::content::body(parts.map(Ok::<_, Infallible>)));
     crate::attributes::set(response.headers_mut(), "content-type", "application/xml");
@@ -60,9 +62,11 @@ mod tests {
         )
         .await;
         assert_eq!(response.status(), 200);
+
         let mut body = response.into_body().map(Result::unwrap);
         assert_eq!(body.next().await.unwrap(), DECLARATION);
         assert_eq!(body.next().await.unwrap(), " ");
+
         finish
             .send(s3s::s3_error!(SlowDown).to_http_response().unwrap())
             .unwrap();

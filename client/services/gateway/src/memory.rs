@@ -1,7 +1,8 @@
 //! The memory budget that all transfers share.
 //!
-//! A caller may hold a multiple of what remains free. One busy caller therefore gets most of the budget, several get equal
-//! shares, and some always remains for a newcomer. Anonymous callers also count as one caller together.
+//! A caller may hold at most a multiple of the memory that remains free. One busy caller therefore
+//! gets most of the budget, several get equal shares, and some memory always remains for a new
+//! caller. Anonymous callers are also limited as a group.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,9 +14,9 @@ use tokio::sync::Notify;
 
 /// How long a request waits for memory before it gets `SlowDown`.
 pub(crate) const WAIT: Duration = Duration::from_secs(10);
-/// The same for a transfer that has begun.
+/// How long a transfer that has already begun waits for memory.
 pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(50);
-/// Leases up to this size pass the caller's waiting transfers.
+/// Leases up to this size may skip the queue of the caller's waiting transfers.
 const SMALL_BYTES: u64 = 2 << 20;
 
 #[derive(Default)]
@@ -61,7 +62,7 @@ impl Memory {
 pub(crate) struct Share {
     memory: Arc<Memory>,
     is_anonymous: bool,
-    /// Changed only under the lock of `memory`.
+    /// Bytes that the caller holds. Changed only under the lock of `memory`.
     held: AtomicU64,
     /// Held by the caller's first waiting request.
     queue: tokio::sync::Mutex<()>,
@@ -69,7 +70,8 @@ pub(crate) struct Share {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Need {
-    /// The request can do without. Spare leases leave most of a share to the requests that wait.
+    /// The request can proceed without this memory. Spare leases leave most of a share for required
+    /// leases.
     Spare,
     Required,
 }
@@ -80,6 +82,7 @@ impl Share {
         let Some(left) = (self.memory.total - used.all).checked_sub(bytes) else {
             return false;
         };
+
         let most = left.saturating_mul(if bytes <= SMALL_BYTES { 7 } else { 3 });
         let held = self.held.load(Relaxed) + bytes;
         let of_group = if self.is_anonymous {
@@ -89,10 +92,12 @@ impl Share {
         };
         let fits = match need {
             Need::Spare => of_group <= left / 2 && left >= self.memory.total / 8,
-            // An address gets at most half of what the others have left.
+            // An address gets at most half of the anonymous share that other addresses leave
+            // unused.
             Need::Required if self.is_anonymous => of_group + 4 * held <= most,
             Need::Required => held <= most,
         };
+
         if fits {
             self.held.store(held, Relaxed);
             used.all += bytes;
@@ -106,6 +111,7 @@ impl Share {
         let taking = async {
             let _first = self.queue.lock().await;
             loop {
+                // Subscribe before the check, so that a release in between is not missed.
                 let freed = self.memory.freed.notified();
                 if self.try_add(bytes, Need::Required) {
                     break;
@@ -113,6 +119,7 @@ impl Share {
                 freed.await;
             }
         };
+
         let is_taken = bytes == 0 || bytes <= SMALL_BYTES && self.try_add(bytes, Need::Required);
         if !is_taken && tokio::time::timeout(wait, taking).await.is_err() {
             return Err(s3_error!(
@@ -120,6 +127,7 @@ impl Share {
                 "the caller's transfers use its whole share of the gateway's memory; try again later"
             ));
         }
+
         Ok(Lease {
             share: self.clone(),
             bytes,
@@ -142,7 +150,8 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// Changes the size, and returns whether it could. The lease grows only by [spare](Share::spare) memory.
+    /// Resizes the lease, and returns whether that succeeded. The lease grows only by
+    /// [spare](Share::spare) memory.
     pub(crate) fn resize(&mut self, bytes: u64) -> bool {
         let Share {
             memory,
@@ -153,6 +162,7 @@ impl Lease {
         if bytes > self.bytes && !self.share.try_add(bytes - self.bytes, Need::Spare) {
             return false;
         }
+
         let freed = self.bytes.saturating_sub(bytes);
         if freed > 0 {
             let mut used = memory.used();
@@ -162,6 +172,7 @@ impl Lease {
             drop(used);
             memory.freed.notify_waiters();
         }
+
         self.bytes = bytes;
         true
     }
@@ -195,7 +206,9 @@ mod tests {
         assert_eq!(leases.len(), 192);
         assert!(busy.spare(1).is_none());
         busy.take(SMALL_BYTES, Duration::ZERO).await.unwrap();
+
         assert_eq!(exhaust(&memory.share(false)).await.len(), 48);
+
         let (waited, ()) = tokio::join!(busy.take(CHUNK, WAIT), async { leases.clear() });
         drop(waited.unwrap());
         assert_eq!(memory.free(), 1 << 30);
@@ -208,6 +221,7 @@ mod tests {
         for _ in 0..20 {
             leases.push(exhaust(&memory.share(true)).await);
         }
+
         assert_eq!([0, 1, 2].map(|at| leases[at].len()), [96, 48, 24]);
         assert!(memory.free() >= 1 << 28);
     }

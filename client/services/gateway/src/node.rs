@@ -30,7 +30,8 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Error that prevents a gateway from starting.
 pub type RunError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Checks the files and addresses that the configuration names. A port that is in use is no error.
+/// Checks the files and addresses that the configuration names. A port that is in use is not an
+/// error.
 pub fn check(config: &Config) -> Result<(), RunError> {
     let identity = Identity::load(&config.identity_dir)?;
     let peer = identity.peer();
@@ -43,6 +44,7 @@ pub fn check(config: &Config) -> Result<(), RunError> {
         .into());
     }
     identity.check_key()?;
+
     listeners::check([
         ("listen", Some(config.listen)),
         ("ops.listen", config.ops.as_ref().map(|ops| ops.listen)),
@@ -61,20 +63,23 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
     run_file(config.into(), shutdown)
 }
 
-/// Like [`run`], with all settings.
+/// Like [`run`], but also takes the settings that only `ConfigFile` has.
 pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
     Box::pin(async move {
         check(&config.clone().into())?;
         let file_limit = wmall_runtime::files::raise_limit();
+
         let client = ClientConfig {
             timeout_ms: CLUSTER_TIMEOUT_MS,
             ..ClientConfig::new(config.identity_dir.clone(), config.metadata.clone())
         };
         let store = Client::open(&client).await?;
+
         let metrics = Metrics::of_process(ROLE)?;
         let listener = TcpListener::bind(config.listen)
             .await
             .map_err(|e| format!("cannot listen on {}: {e}", config.listen))?;
+
         // Leave file descriptors for everything else.
         let connections = (file_limit as usize * 3 / 4).min(server::MAX_CONNECTIONS);
         let gateway = Arc::new(Gateway::new(
@@ -83,6 +88,7 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
             Observer::new(&metrics, config.access_log)?,
             connections,
         ));
+
         let (report, readiness) = watch::channel(Readiness::NotReady(
             "the cluster has not responded yet".into(),
         ));
@@ -103,6 +109,7 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
         Telemetry::new(ops, metrics)
             .serve(config.ops.clone(), shutdown.clone())
             .await?;
+
         let tls = || config.tls.clone().map(Tls::new).transpose();
         let heartbeat = Heartbeat {
             store: store.clone(),
@@ -112,10 +119,12 @@ pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
             readiness: report,
         };
         let heartbeat = AbortOnDropHandle::new(wmall_tasks::spawn(heartbeat.run()));
+
         tracing::info!(name = %config.name, listen = %config.listen, "gateway up");
         supervisor::ready();
         let limits = (connections, Duration::from_millis(config.drain_ms));
         server::serve(listener, tls()?, Front::new(gateway), limits, shutdown).await;
+
         drop(heartbeat);
         let _ = tokio::time::timeout(GOODBYE_TIMEOUT, store.report_gateway(None)).await;
         store.close().await;

@@ -18,7 +18,8 @@ use crate::memory::{self, Share};
 
 /// Size of the cache in bytes. It holds the manifests of 8 TiB in chunks of 4 MiB.
 const CACHE_BYTES: u64 = 64 << 20;
-/// A shorter chunk list arrives with the lookup, and is quick to verify again.
+/// Manifests with fewer chunks are not cached: their chunk list arrives with the lookup, and is
+/// quick to verify.
 const MIN_CACHED_CHUNKS: u64 = 16;
 
 /// An object with everything needed to serve it.
@@ -28,7 +29,7 @@ pub(crate) struct Object {
     pub(crate) attributes: Option<Attributes>,
     pub(crate) manifest: Arc<Manifest>,
     pub(crate) pool: PoolId,
-    /// Set in a sealed bucket.
+    /// The decryption keys, if the bucket is sealed.
     pub(crate) keys: Option<SealKeys>,
     pub(crate) info: VersionInfo,
 }
@@ -75,7 +76,7 @@ impl Manifests {
         let id = file.id;
         let count = file.record.chunk_count();
         let loading = async {
-            // The chunk ids, and the tree that verifies them.
+            // Reserve memory for the chunk ids and for the Merkle tree that verifies them.
             let _lease = memory
                 .take(3 * count * size_of::<ChunkId>() as u64, memory::WAIT)
                 .await?;
@@ -83,6 +84,7 @@ impl Manifests {
                 client.complete_manifest(file, Some(pool)).await.s3()?.0,
             ))
         };
+
         if count < MIN_CACHED_CHUNKS {
             loading.await
         } else {

@@ -28,6 +28,7 @@ pub(crate) struct Access {
     pub(crate) status: u16,
     pub(crate) bytes: u64,
     pub(crate) took_ms: u64,
+    /// Whether an error cut the response body short.
     pub(crate) aborted: bool,
     /// Whether the client left before the end of the response.
     pub(crate) cancelled: bool,
@@ -61,6 +62,7 @@ impl Observer {
             });
             log
         });
+
         Ok(Self {
             responses: metrics.counters(
                 "wmall_gateway_responses_total",
@@ -93,7 +95,7 @@ impl Observer {
         })
     }
 
-    /// Returns the traffic since the start, less an earlier total.
+    /// Returns the traffic since the totals in `earlier` were taken.
     pub(crate) fn since(&self, earlier: Traffic) -> Traffic {
         Traffic {
             requests: CLASSES
@@ -125,6 +127,7 @@ impl Observer {
         if access.aborted || matches!(access.status, 500 | 503 | 507) && !access.throttled {
             self.failed.fetch_add(1, Relaxed);
         }
+
         if self
             .log
             .as_ref()

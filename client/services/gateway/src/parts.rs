@@ -1,5 +1,5 @@
-//! The stored layout of a multipart object: for each part its size as eight big-endian bytes, and its checksum if any. The
-//! first byte is the length of a checksum.
+//! The stored layout of a multipart object. The first byte is the length of a checksum. Each part
+//! follows as its size in eight big-endian bytes, and then its checksum, if any.
 
 use std::ops::Range;
 
@@ -8,11 +8,11 @@ use wmall_proto::attributes::Part;
 
 pub(crate) struct StoredPart {
     pub(crate) range: Range<u64>,
-    /// In base64.
+    /// The part's checksum in base64.
     pub(crate) checksum: Option<String>,
 }
 
-/// `sums` has the checksum of every part, or of none.
+/// Encodes the layout of `parts`. `sums` is either empty or holds the checksum of every part.
 pub(crate) fn encode(parts: &[Part], sums: &[(Vec<u8>, u64)]) -> Vec<u8> {
     let mut layout = vec![sums.first().map_or(0, |(sum, _)| sum.len() as u8)];
     for (at, part) in parts.iter().enumerate() {
@@ -22,11 +22,12 @@ pub(crate) fn encode(parts: &[Part], sums: &[(Vec<u8>, u64)]) -> Vec<u8> {
     layout
 }
 
-/// Returns no parts unless they add up to the object's `size`.
+/// Decodes a layout. Returns an empty list if the parts do not add up to the object's `size`.
 pub(crate) fn decode(layout: &[u8], size: u64) -> Vec<StoredPart> {
     let Some((width, rest)) = layout.split_first() else {
         return Vec::new();
     };
+
     let mut end = 0u64;
     let parts = rest
         .chunks_exact(8 + usize::from(*width))

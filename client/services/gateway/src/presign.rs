@@ -41,7 +41,7 @@ pub(crate) fn signature(secret: &str, scope: &str, message: &str) -> String {
     )
 }
 
-/// An access key with the gateway that it is used at.
+/// Presigns URLs for one gateway with one access key.
 pub struct Signer {
     /// The gateway's URL, such as `https://s3.example.org`.
     pub endpoint: String,
@@ -67,6 +67,7 @@ impl Signer {
         let host = endpoint
             .split_once("://")
             .map_or(endpoint, |(_, host)| host);
+
         let day = format!(
             "{:04}{:02}{:02}",
             now.year(),
@@ -79,6 +80,7 @@ impl Signer {
             now.minute(),
             now.second()
         );
+
         let scope = format!("{day}/{}/s3/aws4_request", self.region);
         let credential = format!("{}/{scope}", self.key);
         let expires = ttl.as_secs().to_string();
@@ -92,6 +94,7 @@ impl Signer {
         let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode_component(value));
         let path = encode_path(path);
         let query = query.iter().map(pair).collect::<Vec<_>>().join("&");
+
         let request = format!("GET\n/{path}\n{query}\nhost:{host}\n\nhost\nUNSIGNED-PAYLOAD");
         let hash = to_hex(digest::digest(&digest::SHA256, request.as_bytes()).as_ref());
         let message = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{hash}");

@@ -43,7 +43,8 @@ pub(crate) fn parse_hold(status: &str) -> Option<bool> {
     matches!(status, "ON" | "OFF").then_some(status == "ON")
 }
 
-/// Returns the storage class of a pool other than the bucket's own: `STANDARD_IA` for `standard-ia`.
+/// Returns the storage class of a pool, such as `STANDARD_IA` for `standard-ia`. `None` means the
+/// bucket's own pool, whose class is `STANDARD`.
 pub(crate) fn storage_class(pool: Option<&PoolName>) -> String {
     pool.map_or("STANDARD".into(), |pool| {
         pool.as_str().to_uppercase().replace('-', "_")
@@ -65,6 +66,7 @@ pub(crate) fn tags(list: Vec<Tag>, limit: usize) -> S3Result<Tags> {
         list.into_iter()
             .map(|tag| (tag.key.unwrap_or_default(), tag.value.unwrap_or_default())),
     );
+
     if tags.len() < count {
         return Err(s3_error!(InvalidTag, "two tags have the same key"));
     }
@@ -94,6 +96,7 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
             .filter(|value| !value.is_empty())
             .map(|_| header(headers, name).unwrap_or_default())
     };
+
     let retention = match (
         get(MODE).map(parse_mode),
         get(UNTIL).map(|date| Timestamp::parse(TimestampFormat::DateTime, date)),
@@ -108,6 +111,7 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Properties> {
     let legal_hold = get(HOLD)
         .map_or(Some(false), parse_hold)
         .ok_or_else(invalid)?;
+
     let tagging = headers
         .get(TAGGING)
         .map(|value| String::from_utf8_lossy(value.as_bytes()))
@@ -138,10 +142,11 @@ pub(crate) fn add_version(headers: &mut HeaderMap, id: Option<VersionId>, expiry
     }
 }
 
-/// Adds the headers of a download.
+/// Adds a download's headers for the version id, expiry, tag count, storage class and lock.
 pub(crate) fn add_info(headers: &mut HeaderMap, info: &VersionInfo) {
     let Properties { tags, lock, .. } = &info.properties;
     add_version(headers, info.id, info.expiry.as_ref());
+
     if !tags.is_empty() {
         set(headers, "x-amz-tagging-count", tags.len().to_string());
     }
@@ -152,6 +157,7 @@ pub(crate) fn add_info(headers: &mut HeaderMap, info: &VersionInfo) {
             storage_class(info.moved_to.as_ref()),
         );
     }
+
     if let Some(retention) = lock.retention {
         let mut date = Vec::new();
         let _ =

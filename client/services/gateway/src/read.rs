@@ -56,6 +56,7 @@ impl Read {
     }
 }
 
+/// The `s3s` route for requests that are marked with `Read`.
 pub(crate) struct Reads;
 
 #[async_trait::async_trait]
@@ -67,7 +68,9 @@ impl S3Route for Reads {
     async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result {
         let call = Call::of(&request.extensions)?;
         call.sign_in(request.credentials.as_ref()).await?;
-        // Browsers and proxies add parameters and headers of their own to plain HTTP.
+
+        // Anonymous requests skip the strict check, because browsers and proxies add their own
+        // parameters and headers.
         if call.session.get().is_none() {
             return Ok(());
         }
@@ -86,14 +89,17 @@ impl S3Route for Reads {
         let read = extensions
             .remove::<Read>()
             .ok_or_else(|| s3_error!(InternalError))?;
+
         if read.is_index {
             return Box::pin(index::index(call, bucket_name(&read.bucket)?, read.key)).await;
         }
+
         let object = look_up(&call, &read).await?;
         let mut response = match (read.query.get("manifest"), read.query.get("proof")) {
             (None, None) => download(&call, &read.query, (&method, &headers), &object).await?,
             (_, chunk) => evidence(&call, &object, chunk).await?,
         };
+
         set(
             &mut response.headers,
             "x-wmall-cid",
@@ -112,12 +118,14 @@ async fn look_up(call: &Call, read: &Read) -> S3Result<Object> {
             )
             .await;
     }
+
     if call.session.get().is_none() {
         return Err(s3_error!(
             AccessDenied,
             "reading by CID needs an access key"
         ));
     }
+
     let file = read
         .key
         .parse()
@@ -145,6 +153,7 @@ async fn evidence(
 ) -> S3Result<S3Response<Body>> {
     let count = manifest.chunks().len();
     call.reserve((256 * count as u64).min(64 << 20)).await?;
+
     let json = match chunk.map(|number| {
         number
             .parse()
@@ -162,6 +171,7 @@ async fn evidence(
             ));
         }
     };
+
     let mut response = S3Response::new(Body::from(json.to_string()));
     set(&mut response.headers, "content-type", "application/json");
     Ok(response)
@@ -182,6 +192,7 @@ fn content_headers(
     stored
         .filter(|(name, _)| with_checksum || !name.starts_with(digests::PREFIX))
         .for_each(|(name, value)| set(&mut headers, name, value));
+
     for name in CONTENT_HEADERS {
         let Some(value) = query.get(&format!("response-{name}")) else {
             continue;
@@ -195,13 +206,15 @@ fn content_headers(
         headers.remove(name);
         set(&mut headers, name, value);
     }
+
     if !headers.contains_key("content-type") {
         set(&mut headers, "content-type", "application/octet-stream");
     }
     Ok(headers)
 }
 
-/// Returns the range of a part, and makes the headers describe it. An object without a layout is its own part 1.
+/// Returns the byte range of a part, and updates the headers to describe that part. An object
+/// without a stored layout has a single part.
 fn select_part(
     object: &Object,
     number: &str,
@@ -223,6 +236,7 @@ fn select_part(
     let Some(part) = parts.get(at) else {
         return Ok(0..object.record.size);
     };
+
     set(headers, "x-amz-mp-parts-count", parts.len().to_string());
     for name in digests::ALGORITHMS.map(|algorithm| format!("{}{algorithm}", digests::PREFIX)) {
         if let (Some(_), Some(checksum)) = (headers.remove(&name), &part.checksum) {
@@ -248,7 +262,9 @@ async fn download(
     };
     let outcome = validators.evaluate(asked, "");
     let mut range = validators.range(asked, size);
-    // A client would compare the checksum with the partial or empty body.
+
+    // Send the checksum only with the whole object, because a client would compare it with a
+    // partial or empty body.
     let with_checksum = outcome == Outcome::Proceed
         && range.is_none()
         && header(asked, "x-amz-checksum-mode") == Some("ENABLED");
@@ -257,6 +273,7 @@ async fn download(
         content_headers(call, query, object, with_checksum)?,
     );
     let headers = &mut response.headers;
+
     match query.get("partNumber") {
         Some(_) if range.is_some() => {
             return Err(s3_error!(
@@ -267,6 +284,7 @@ async fn download(
         Some(number) => range = Some(select_part(object, number, headers)?).filter(|_| size > 0),
         None => {}
     }
+
     properties::add_info(headers, &object.info);
     set(headers, "etag", format!("\"{etag}\""));
     set(
@@ -275,6 +293,7 @@ async fn download(
         httpdate::fmt_http_date(time(modified_ms)),
     );
     set(headers, "accept-ranges", "bytes");
+
     match (outcome, &range) {
         (Outcome::Failed, _) => {
             return Err(s3_error!(
@@ -304,12 +323,14 @@ async fn download(
         }
         (Outcome::Proceed, None) => {}
     }
+
     let range = range.unwrap_or(0..size);
     set(
         &mut response.headers,
         "content-length",
         (range.end - range.start).to_string(),
     );
+
     if method == Method::GET {
         let mut parts = call.stream(object.source(), range, Budget::Shared)?;
         // Read the first part before responding, so that unreadable data gets a status code.

@@ -1,4 +1,5 @@
-//! Reads a request body: bounds its pace and its framing, and verifies the digests of XML.
+//! Reads a request body. Enforces a minimum transfer rate, bounds `aws-chunked` chunks, and
+//! verifies the digests of XML.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
@@ -31,11 +32,11 @@ const DISCARD_TIME: Duration = Duration::from_secs(2);
 /// What a request body holds.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Content {
-    /// An object or part. Its handler verifies it.
+    /// An object or a part, which the operation's handler verifies.
     Object,
     /// XML, whose checksum headers describe the body.
     Xml,
-    /// The XML of a completion, whose checksum headers describe the object.
+    /// The XML of `CompleteMultipartUpload`, whose checksum headers describe the object.
     Completion,
     /// A bucket policy, which is JSON. Its digests are checked like those of `Xml`.
     Policy,
@@ -61,6 +62,7 @@ impl XmlChecks {
             Content::Completion => Digests::new(&md5_only().into_iter().collect(), None)?,
             _ => Digests::new(headers, None)?,
         };
+
         let expected_sha256 = header(headers, "x-amz-content-sha256").and_then(parse_hex);
         Ok(Self {
             text: (*content != Content::Policy).then(Vec::new),
@@ -77,6 +79,7 @@ impl XmlChecks {
         {
             return Err(sha256_mismatch());
         }
+
         self.digests.finish(&HeaderMap::new())?;
         self.text.map_or(Ok(()), |text| crate::xml::check(&text))
     }
@@ -89,7 +92,7 @@ struct Reader {
     xml: Option<XmlChecks>,
     /// Bytes that were received and checked.
     ready: VecDeque<Bytes>,
-    /// Bytes received, and time waited, since the pace was last met.
+    /// Bytes received and time waited since the sender last delivered `PACE_BYTES`.
     pace: (usize, Duration),
     /// Whether the client is sending. With `Expect: 100-continue` it waits until the body is first read.
     is_sending: bool,
@@ -110,6 +113,7 @@ impl Reader {
         let Some(body) = &mut self.body else {
             return Ok(());
         };
+
         self.is_sending = true;
         let started = Instant::now();
         let next = tokio::time::timeout(PACE_TIME.saturating_sub(self.pace.1), body.next()).await;
@@ -121,18 +125,21 @@ impl Reader {
         if next.is_none() || body.remaining_length().exact() == Some(0) {
             self.body = None;
         }
+
         let bytes = next.unwrap_or_default();
         self.call
             .gateway
             .observer
             .received
             .fetch_add(bytes.len() as u64, Relaxed);
+
         let received = self.pace.0 + bytes.len();
         self.pace = if received >= PACE_BYTES {
             (0, Duration::ZERO)
         } else {
             (received, self.pace.1 + started.elapsed())
         };
+
         if let Some(xml) = &mut self.xml {
             xml.digests.update(&bytes);
             xml.sha256.update(&bytes);
@@ -144,10 +151,12 @@ impl Reader {
             .take_if(|_| self.body.is_none())
             .map(XmlChecks::finish)
             .transpose()?;
+
         match &mut self.framing {
             Some(framing) => framing.feed(bytes, &mut self.ready)?,
             None => self.ready.extend((!bytes.is_empty()).then_some(bytes)),
         }
+
         let needed = self
             .framing
             .as_ref()
@@ -171,7 +180,8 @@ impl Drop for Reader {
     }
 }
 
-/// Wraps a request body. The reason for rejecting it is left in `call`.
+/// Wraps a request body in this module's checks. If the body is rejected, the reason is stored in
+/// `call.body_error`.
 pub(crate) fn bounded(
     body: Incoming,
     headers: &HeaderMap,
@@ -182,6 +192,7 @@ pub(crate) fn bounded(
     if body.remaining_length().exact() == Some(0) {
         return Ok(Body::empty());
     }
+
     let is_xml = *content != Content::Object && !is_chunked(headers);
     let mut reader = Reader {
         body: Some(body),
@@ -196,6 +207,7 @@ pub(crate) fn bounded(
     reader.xml = is_xml
         .then(|| XmlChecks::new(headers, content))
         .transpose()?;
+
     let parts = stream::try_unfold(reader, |mut reader| async move {
         match reader.next().await {
             Ok(bytes) => Ok(bytes.map(|bytes| (bytes, reader))),

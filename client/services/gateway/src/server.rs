@@ -41,6 +41,7 @@ pub(crate) async fn serve(
     let front = Arc::new(front);
     let tasks = TaskTracker::new();
     let mut open = VecDeque::new();
+
     while let Some(accepted) = shutdown.or(listener.accept()).await {
         let Ok((stream, from)) = accepted else {
             tokio::time::sleep(ACCEPT_RETRY).await;
@@ -49,6 +50,7 @@ pub(crate) async fn serve(
         if !make_room(&mut open, limit) {
             continue;
         }
+
         let _ = stream.set_nodelay(true);
         let stream = WriteTimeout::new(stream, READER_TIMEOUT);
         let connection = Connection {
@@ -58,6 +60,7 @@ pub(crate) async fn serve(
             shutdown: shutdown.clone(),
         };
         open.push_back(Arc::downgrade(&connection.activity));
+
         let evicted = connection.activity.evicted.clone();
         let acceptor = tls.as_mut().map(|tls| tls.acceptor().clone());
         tasks.spawn(evicted.run_until_cancelled_owned(async move {
@@ -73,6 +76,7 @@ pub(crate) async fn serve(
             }
         }));
     }
+
     drop(listener);
     tasks.close();
     let _ = tokio::time::timeout(drain, tasks.wait()).await;
@@ -119,6 +123,7 @@ impl Connection {
             .header_read_timeout(IDLE_TIMEOUT)
             .max_buf_size(BUFFER_BYTES)
             .max_headers(256);
+
         let mut connection = Box::pin(builder.serve_connection(TokioIo::new(stream), service));
         if shutdown.or(&mut connection).await.is_none() {
             connection.as_mut().graceful_shutdown();

@@ -12,13 +12,13 @@ use wmall_proto::access_key::{KeyGrant, KeyId};
 
 use crate::error::{from_cluster, gateway_rejected};
 
-/// How long a key is used without asking the metadata nodes. They check it on every request as well. A key
-/// that is in use is looked up again in the background.
+/// How long a cached key is used without a new lookup. The metadata nodes still check the key on
+/// every request. A key that is in use is refreshed in the background.
 const KEY_TTL: Duration = Duration::from_secs(1);
 const MAX_KEYS: usize = 4096;
 /// Maximum concurrent lookups, so that requests with invented keys cannot flood the metadata nodes.
 const MAX_LOOKUPS: usize = 4;
-/// Timeout for a lookup, including the wait for others.
+/// Timeout for a lookup, including the wait for other lookups.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A valid access key.
@@ -73,9 +73,11 @@ impl Sessions {
         let entry = self
             .keys
             .get_or_insert_with(&id, || Ok::<_, s3s::S3Error>(Arc::default()))?;
+
         let Some(session) = entry.younger_than(KEY_TTL) else {
             return self.look_up(id, entry).await;
         };
+
         if entry.younger_than(KEY_TTL / 2).is_none() && entry.looking_up.try_lock().is_ok() {
             wmall_tasks::spawn(self.look_up(id, entry));
         }
@@ -90,12 +92,15 @@ impl Sessions {
         let store = self.store.clone();
         let lookups = self.lookups.clone();
         let outdated = entry.last().as_ref().map(|(started, _)| *started);
+
         let looking_up = Box::pin(async move {
             let _one_at_a_time = entry.looking_up.lock().await;
+            // Reuse the result of a concurrent lookup that finished during the wait.
             let is_renewed = entry.last().as_ref().map(|(started, _)| *started) != outdated;
             if let Some(session) = entry.younger_than(2 * KEY_TTL).filter(|_| is_renewed) {
                 return Ok(session);
             }
+
             let _permit = lookups.acquire().await;
             let started = Instant::now();
             let (grant, secret) =
@@ -107,6 +112,7 @@ impl Sessions {
                         ErrorCode::Denied => gateway_rejected(),
                         _ => from_cluster(&error),
                     })?;
+
             let mut last = entry.last();
             let client = last
                 .take()
@@ -124,6 +130,7 @@ impl Sessions {
                 .1
                 .clone())
         });
+
         async {
             let found = tokio::time::timeout(LOOKUP_TIMEOUT, looking_up).await;
             found.map_err(|_| {

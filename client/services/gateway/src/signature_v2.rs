@@ -1,7 +1,8 @@
 //! Verifies Signature V2, with which boto3 and aws-cli 1 presign by default.
 //!
-//! V2 covers only some query parameters, so a request with any other that could change its meaning is rejected. The verifier of
-//! `s3s` lacks that check and any check of the date, and never sees these requests.
+//! V2 signs only some query parameters, so a request is rejected if it has an unsigned parameter
+//! that could change its meaning. The V2 verifier of `s3s` is not used, because it checks neither
+//! this nor the date.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -41,6 +42,8 @@ struct Claim<'a> {
     time: &'a str,
 }
 
+/// Extracts the signature from the query or the `Authorization` header, and checks its expiry or
+/// date.
 fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
     let now = SystemTime::now();
     let in_header = header(&head.headers, "authorization")
@@ -57,6 +60,7 @@ fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
                     "the URL has expired, or is valid for more than seven days"
                 ));
             }
+
             Ok(Claim {
                 key,
                 signature,
@@ -80,6 +84,7 @@ fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
                     "the request's date is more than 15 minutes off"
                 ));
             }
+
             Ok(Claim {
                 key,
                 signature,
@@ -93,7 +98,7 @@ fn claim<'a>(head: &'a Parts, query: &'a Query) -> S3Result<Claim<'a>> {
     }
 }
 
-/// Returns the signed parameters as they end the string to sign.
+/// Returns the signed parameters in canonical form, which is the last part of the string to sign.
 fn signed_query(query: &Query) -> S3Result<String> {
     let mut signed = BTreeMap::new();
     for (name, value) in query.0.iter().filter(|(name, _)| !has(HARMLESS, name)) {
@@ -102,7 +107,9 @@ fn signed_query(query: &Query) -> S3Result<String> {
         } else {
             format!("{name}={value}")
         };
-        // A value could otherwise swallow the parameter that follows it.
+
+        // Reject a value that embeds a signed parameter: it would give the same string to sign as
+        // two separate parameters.
         let hides_another = pair
             .split('&')
             .skip(1)
@@ -118,6 +125,7 @@ fn signed_query(query: &Query) -> S3Result<String> {
             ));
         }
     }
+
     Ok(signed
         .values()
         .enumerate()
@@ -125,7 +133,8 @@ fn signed_query(query: &Query) -> S3Result<String> {
         .collect())
 }
 
-/// Signs the caller in, and removes the signature from the request.
+/// Verifies the signature, records the caller's session, and removes the signature from the
+/// request.
 pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Result {
     let Claim {
         key,
@@ -140,6 +149,7 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
             "x-amz-content-sha256 needs Signature V4"
         ));
     }
+
     let value = |name: &str| {
         Vec::from_iter(
             head.headers
@@ -166,12 +176,14 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
             .into_iter()
             .map(|name| [name.as_bytes(), b":", &value(name)].concat()),
     );
+
     let bucket = header(&head.headers, "host").and_then(|host| call.gateway.hosts.bucket(host));
     let path = bucket
         .map(|bucket| format!("/{bucket}"))
         .unwrap_or_default()
         + head.uri.path();
     let parameters = signed_query(query)?;
+
     let session = call.gateway.sessions.get(key).await?;
     let signs = |end: &str| {
         is_valid(
@@ -191,6 +203,7 @@ pub(crate) async fn verify(call: &Call, head: &mut Parts, query: &Query) -> S3Re
             "check the secret key; a URL with Signature V2 also signs Content-Type, so presign with the type that is sent, or with Signature V4"
         ));
     }
+
     let _ = call.session.set(session);
     head.headers.remove("authorization");
     let rest = query

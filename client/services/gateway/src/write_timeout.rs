@@ -60,6 +60,7 @@ impl AsyncWrite for WriteTimeout {
             *deadline = None;
             return written;
         }
+
         let deadline = deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(*limit)));
         deadline
             .as_mut()
@@ -93,6 +94,7 @@ mod tests {
             .await
             .unwrap();
         let mut stream = WriteTimeout::new(stream, Duration::from_millis(50));
+
         assert_eq!(
             stream
                 .write_all(&vec![0; 64 << 20])

@@ -6,7 +6,7 @@ use quick_xml::events::Event;
 use s3s::xml::{Deserialize, Deserializer, SerResult, Serialize, Serializer};
 use s3s::{Body, S3Result, dto, s3_error};
 
-/// The last segment of the path of text.
+/// The last segment in the path of a text node.
 const TEXT: &str = "#text";
 const MAX_PATH_BYTES: usize = 512;
 
@@ -40,8 +40,9 @@ pub(crate) fn read<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
 
 /// Rejects a request's XML unless `s3s` understands all of it.
 ///
-/// `s3s` skips CDATA sections, stray text and some unknown elements, so a filter could come to
-/// match every object. Whatever is missing from the document that `s3s` writes back was skipped.
+/// `s3s` skips CDATA sections, stray text and some unknown elements, so a filter could end up
+/// matching every object. To find skipped content, this function has `s3s` parse and serialise the
+/// document, and looks for paths that are missing from the result.
 pub(crate) fn check(body: &[u8]) -> S3Result {
     let text =
         std::str::from_utf8(body).map_err(|_| s3_error!(MalformedXML, "the XML must be UTF-8"))?;
@@ -69,6 +70,7 @@ pub(crate) fn check(body: &[u8]) -> S3Result {
     })
 }
 
+/// Parses a document as the `s3s` type for its `root` element, and serialises it again.
 fn written_back(root: &str, text: &str) -> S3Result<String> {
     fn through<T: Serialize + for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<String> {
         let document = read::<T>(text)?;

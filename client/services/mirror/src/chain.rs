@@ -16,11 +16,11 @@ use crate::side::Side;
 
 const MAX_CERTIFICATE_BYTES: u64 = 1 << 20;
 
-/// How much of a chain a copy has.
+/// The range of blocks in a copy of a chain's archive.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct ChainExtent {
-    /// The last block that is certified, and has all blocks before it.
+    /// The last certified block up to which no block is missing.
     pub complete: u64,
     /// The highest block that any file mentions.
     pub highest: u64,
@@ -33,6 +33,7 @@ struct File<'a> {
 }
 
 impl File<'_> {
+    /// Reads a certificate file. Returns no bytes if the file is missing or too large.
     async fn read(&self) -> Result<Vec<u8>> {
         let Some(object) = self
             .side
@@ -45,6 +46,7 @@ impl File<'_> {
         else {
             return Ok(Vec::new());
         };
+
         Ok(self
             .side
             .read(&object)
@@ -55,10 +57,12 @@ impl File<'_> {
     }
 }
 
+/// Returns the highest certified block for which all earlier blocks and epoch files exist.
 async fn last_complete(files: &[File<'_>]) -> Result<Option<u64>> {
     let of = |kind| files.iter().filter(move |file| file.parsed.kind == kind);
     let proofs = BTreeMap::from_iter(of(Kind::Checkpoint).map(|file| (file.parsed.last.0, file)));
     let epochs = BTreeSet::from_iter(of(Kind::Epoch).map(|file| file.parsed.last.0));
+
     let mut reached = BTreeSet::new();
     let mut sealed = 0;
     for File { parsed, .. } in of(Kind::Segment).chain(of(Kind::Tail)) {
@@ -69,6 +73,7 @@ async fn last_complete(files: &[File<'_>]) -> Result<Option<u64>> {
             }
         }
     }
+
     for height in reached.into_iter().rev() {
         let Ok(SegmentProof {
             checkpoint: CertifiedCheckpoint { checkpoint, .. },
@@ -83,10 +88,12 @@ async fn last_complete(files: &[File<'_>]) -> Result<Option<u64>> {
             return Ok(Some(height));
         }
     }
+
     Ok(None)
 }
 
-/// Makes the mirrors of a chain's two buckets leave out what lies beyond the last complete block, and superseded tails.
+/// Excludes superseded tails, and all files beyond the last complete block, from the mirrors of a
+/// chain's two buckets.
 ///
 /// # Errors
 ///
@@ -107,6 +114,7 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
             }));
         }
     }
+
     let none = || {
         error(
             ErrorCode::NotFound,
@@ -115,6 +123,7 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
         )
     };
     let complete = last_complete(&files).await?.ok_or_else(none)?;
+
     let mut highest = complete;
     let mut excluded = BTreeSet::new();
     for file in files {
@@ -128,6 +137,7 @@ pub async fn limit_to_complete_blocks(mirrors: &mut [Mirror; 2]) -> Result<Chain
             excluded.insert(file.name);
         }
     }
+
     mirrors
         .iter_mut()
         .for_each(|mirror| mirror.excluded.clone_from(&excluded));

@@ -24,7 +24,8 @@ use crate::object::{
 use crate::plan::Rules;
 
 const PAGE: u32 = 1000;
-/// How long a restore guards the copies of a cluster whose feature level records no passes.
+/// How long copies stay protected after a metadata restore, if the cluster's feature level is too
+/// low to record mirror passes.
 const UNRECORDED_GUARD_MS: u64 = 7 * 86_400_000;
 
 pub(crate) struct ClusterBucket {
@@ -42,7 +43,8 @@ fn found<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// Adds to a rejection why the mirror needs that scope on the destination.
+/// Adds to a `Denied` error what the mirror needed the access for, and a hint. Other errors are
+/// unchanged.
 fn explained(why: ClientError, need: &str, hint: &str) -> ClientError {
     if why.code() == ErrorCode::Denied {
         error(ErrorCode::Denied, format!("{need}: {why}"), hint)
@@ -153,7 +155,8 @@ impl ClusterBucket {
         })
     }
 
-    /// An empty directory is more likely a mistyped one.
+    /// Returns the state of this side as a source. A prefix without objects is an error, because it
+    /// is probably mistyped.
     pub(crate) async fn source_status(&self) -> Result<Status> {
         let status = self.status(self.settings().await?).await?;
         if !self.prefix.is_empty()
@@ -170,6 +173,7 @@ impl ClusterBucket {
                 "check the prefix, which must be a whole directory",
             ));
         }
+
         Ok(Status {
             has_history: status.settings.versioning != Versioning::Off,
             ..status
@@ -178,6 +182,7 @@ impl ClusterBucket {
 
     pub(crate) async fn prepare(&self, wanted: &Preparation<'_>) -> Result<Status> {
         check_sealed(wanted.source, self.bucket.as_str(), &self.prefix)?;
+
         let source = &wanted.source.settings;
         let current = match self.settings().await {
             Err(why) if wanted.must_exist => return Err(why),
@@ -212,6 +217,7 @@ impl ClusterBucket {
                 )
             })?;
         }
+
         self.status(current).await
     }
 
@@ -231,6 +237,7 @@ impl ClusterBucket {
                 .configure(self.bucket.clone(), Setting::Versioning(step))
                 .await?;
         }
+
         self.settings().await
     }
 
@@ -245,6 +252,7 @@ impl ClusterBucket {
             with_history: true,
             limit,
         };
+
         let pages = stream::try_unfold(Some(first), move |listing| async move {
             let Some(mut listing) = listing else {
                 return Result::Ok(None);
@@ -299,7 +307,8 @@ impl ClusterBucket {
         names.boxed()
     }
 
-    /// Reads past [`MAX_VERSIONS`], because a destination may have further versions in between.
+    /// Returns an object's versions, newest first. Reads up to twice [`MAX_VERSIONS`], because a
+    /// destination may have versions of its own between the copies.
     pub(crate) async fn history(&self, name: &str) -> Result<Vec<Version>> {
         let name = self.name(name)?;
         let mut records = self.records(name.to_string(), 2).take(2 * MAX_VERSIONS);
@@ -445,7 +454,8 @@ impl ClusterBucket {
         };
         let writer = self.upload(name, object, condition, source).await?;
 
-        // A retention would override the destination's own default, which may be longer.
+        // A copied retention would override the destination's default retention, which may be
+        // longer.
         let mut properties = original.properties.clone();
         let versioning = rules.destination.settings.versioning;
         if let Versioning::Locking(Some(default)) = versioning
@@ -461,6 +471,7 @@ impl ClusterBucket {
         if !self.keeps_origins.load(Relaxed) {
             return finish_as_new(writer, object, properties).await;
         }
+
         let purpose = Purpose::Copy {
             origin: original.origin,
             has_attributes: object.attributes.is_some(),
@@ -475,6 +486,7 @@ impl ClusterBucket {
             .map(drop)
     }
 
+    /// Updates a copy's retention and tags, and adds a legal hold. It never releases a hold.
     async fn relabel(&self, name: &ObjectName, copy: &Version, wanted: &Properties) -> Result<()> {
         let held = &copy.properties;
         let retention = wanted.lock.retention;

@@ -1,5 +1,6 @@
-//! Remembers which listed versions are known to match, so that a pass need not look up every object. It takes 32 bytes
-//! per object. Losing it only costs those lookups, so its errors are ignored.
+//! An index of the listed versions that are known to match their copies, so that a pass need not
+//! look up every object. The index takes 32 bytes per object. Losing it only costs those lookups,
+//! so its errors are ignored.
 
 use std::path::Path;
 
@@ -31,6 +32,7 @@ impl Index {
         ));
         std::fs::create_dir_all(&directory).ok()?;
         let lock = FolderLock::acquire(&directory).ok()?;
+
         let path = directory.join("index");
         let store =
             SledStore::open_trusted(&path).or_else(|| SledStore::create_anew(&path).ok())?;

@@ -1,4 +1,4 @@
-//! What both sides of a mirror know about objects and buckets.
+//! The types and checks for objects and buckets that both sides of a mirror share.
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
@@ -23,7 +23,7 @@ pub(crate) fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> C
 pub(crate) struct Listed {
     /// The name without the side's prefix.
     pub(crate) name: String,
-    /// Changes whenever one of the versions does.
+    /// A fingerprint that changes whenever one of the name's versions changes.
     pub(crate) version: String,
     pub(crate) is_empty: bool,
     /// False if the name has only noncurrent versions and delete markers.
@@ -39,7 +39,7 @@ pub(crate) struct Object {
     pub(crate) attributes: Option<Attributes>,
     /// The ETag on an S3 service, which ties a download to this version.
     pub(crate) s3_etag: Option<String>,
-    /// Where an S3 service has the content.
+    /// The path of the content on an S3 service.
     pub(crate) s3_path: Option<object_store::path::Path>,
 }
 
@@ -72,7 +72,8 @@ pub(crate) const MAX_VERSIONS: usize = 10_000;
 /// An entry of a name's history, which is sorted from the newest to the oldest.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Version {
-    /// See `wmall_proto::copies`.
+    /// The time at which the original was written, in microseconds. It identifies the version on
+    /// both sides; see `wmall_proto::copies`.
     pub(crate) origin: u64,
     /// The id in a cluster.
     pub(crate) id: VersionId,
@@ -81,9 +82,11 @@ pub(crate) struct Version {
     pub(crate) properties: Properties,
     /// Whether an S3 service has refused to show the tags.
     pub(crate) lacks_tags: bool,
-    /// Whether this may be a copy whose `origin` is only the time of the copying.
+    /// Whether this may be a copy whose `origin` is the time of copying, not the time of the
+    /// original write.
     pub(crate) is_undated: bool,
-    /// Whether this is the latest version, but an S3 service has something else under the name.
+    /// Whether this is the latest version, but the object under its name on the S3 service does not
+    /// match it.
     pub(crate) is_misplaced: bool,
 }
 
@@ -92,7 +95,7 @@ impl Version {
         self.origin / 1000
     }
 
-    /// Returns the condition that this version is still there.
+    /// Returns the write condition that holds while this version's content is unchanged.
     pub(crate) fn condition(&self) -> Condition {
         let cid = self.object.as_ref().and_then(|object| object.cid);
         cid.map_or(Condition::Absent, Condition::Match)
@@ -109,7 +112,8 @@ impl Version {
 /// A change to a name's history in the destination.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Change {
-    /// Stores this version of the source. In a cluster, the condition spares a concurrent write.
+    /// Stores this version of the source. In a cluster, the condition protects a concurrent write
+    /// from being replaced.
     Add(Version, Condition),
     /// Gives this copy other tags or another lock.
     Relabel(Version, Properties),
@@ -127,7 +131,7 @@ pub(crate) trait Reader: Sync {
     ) -> futures_util::future::BoxFuture<'a, Result<Content<'a>>>;
 }
 
-/// What a copy of a bucket needs besides its objects.
+/// The settings of a bucket that a mirror copies along with the objects.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Settings {
     pub(crate) name: String,
@@ -140,17 +144,17 @@ pub(crate) struct Settings {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Status {
     pub(crate) settings: Settings,
-    /// The side's position in its bucket, or in the bucket's mirror.
+    /// The side's prefix within its bucket or, on an S3 service, within the mirror.
     pub(crate) directory: String,
     /// Whether the mirror can read the noncurrent versions of a source, or add them to a destination.
     pub(crate) has_history: bool,
     pub(crate) stores_locks: bool,
     pub(crate) has_lost_chunks: bool,
-    /// Whether the key may not read a source's versioning or Object Lock.
+    /// Whether the access key is not allowed to read a source's versioning or Object Lock settings.
     pub(crate) has_unknown_history: bool,
 }
 
-/// What a destination must be ready for.
+/// The options for preparing a destination for a pass.
 pub(crate) struct Preparation<'a> {
     pub(crate) source: &'a Status,
     /// The pool of a bucket that is created.
@@ -161,8 +165,8 @@ pub(crate) struct Preparation<'a> {
     pub(crate) must_exist: bool,
 }
 
-/// Returns the keyring that the destination must have. With `keeps_newer`, its `current` one may be
-/// newer than the source's.
+/// Returns the keyring that the destination must have. With `keeps_newer`, the destination keeps
+/// its `current` keyring if that is newer than the source's.
 pub(crate) fn choose_keyring(
     source: &Settings,
     current: Option<&[u8]>,
@@ -190,6 +194,7 @@ fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u8]>) -> Res
         }
         _ => "the destination has a newer keyring, or that of another bucket",
     };
+
     Err(error(
         ErrorCode::PreconditionFailed,
         reason,
@@ -198,7 +203,8 @@ fn check_keyring(name: &str, current: Option<&[u8]>, next: Option<&[u8]>) -> Res
     ))
 }
 
-/// The names of a sealed object and of its bucket are authenticated with its content.
+/// Rejects copying a sealed bucket to another bucket name or prefix. The names of a sealed object
+/// and of its bucket are authenticated with its content, so the copy would be unreadable.
 pub(crate) fn check_sealed(source: &Status, bucket: &str, directory: &str) -> Result<()> {
     let Settings { name, keyring, .. } = &source.settings;
     if keyring.is_none() || name == bucket && source.directory == directory {
@@ -219,6 +225,7 @@ pub(crate) async fn cid_of(mut content: Content<'_>, chunk_size: u32) -> Result<
     let mut chunks = Vec::new();
     let mut hasher = blake3::Hasher::new();
     let mut size = 0;
+
     while let Some(mut bytes) = content.try_next().await? {
         size += bytes.len() as u64;
         while !bytes.is_empty() {
@@ -229,6 +236,7 @@ pub(crate) async fn cid_of(mut content: Content<'_>, chunk_size: u32) -> Result<
             }
         }
     }
+
     chunks.extend((hasher.count() > 0).then(|| ChunkId(hasher.finalize().into())));
     Ok(Manifest::new(size, chunk_size, chunks)?.id())
 }

@@ -52,12 +52,13 @@ pub struct MirrorOptions {
     pub delete_versions: bool,
 }
 
-/// What a pass has done about one name.
+/// The result of a pass for one name, or the sum for all names.
 #[derive(Default)]
 struct Outcome {
     summary: MirrorSummary,
     /// Number of removals that wait for the end of the pass.
     removals: usize,
+    /// Whether a listed, non-empty object of the source was gone when the pass looked it up.
     has_vanished: bool,
 }
 
@@ -70,6 +71,7 @@ pub struct Mirror {
     name: String,
     options: MirrorOptions,
     index: Option<Index>,
+    /// Limits the transfers in flight. Each takes one permit per byte, up to `PART_BYTES`.
     window: Semaphore,
 }
 
@@ -110,6 +112,7 @@ impl Mirror {
             .as_ref()
             .filter(|_| !options.verify && !options.repair)
             .and_then(|cache| Index::open(cache, &name));
+
         Ok(Self {
             excluded: BTreeSet::new(),
             source,
@@ -131,7 +134,8 @@ impl Mirror {
     pub async fn pass(&self) -> Result<MirrorSummary> {
         let started = Instant::now();
         let rules = self.prepare().await?;
-        // Monitoring must not keep the data from being copied. The last report shows its error.
+        // A failed report must not prevent the copying. The report at the end of the pass surfaces
+        // such an error.
         let _ = self.report(&rules, None).await;
 
         let (outcome, surplus) = self.copy_all(&rules).await?;
@@ -145,11 +149,13 @@ impl Mirror {
             Some(count) => summary.omitted.versions += count,
             None => summary.has_unknown_history = true,
         }
+
         let settings = &rules.source.settings;
         summary.is_unprotected = settings.versioning.protects(&settings.rules)
             && !self.destination.is_protected(&rules.destination).await;
 
-        // An object that is missing may be the one that replaces a surplus one.
+        // Remove nothing if an object failed or vanished, because that object may be the
+        // replacement of a surplus object.
         if summary.failed == 0 && !outcome.has_vanished {
             self.check_removals(outcome.removals, &summary)?;
             for name in surplus {
@@ -165,10 +171,12 @@ impl Mirror {
         {
             summary.fail("(the report for `wmall health`)".into(), &why);
         }
+
         Ok(summary)
     }
 
-    /// Also returns the names that have removals, as far as those are within the limit.
+    /// Compares and copies all names. Returns the summed outcome, and the names with pending
+    /// removals up to the `max_delete` limit.
     async fn copy_all(&self, rules: &Rules) -> Result<(Outcome, Vec<String>)> {
         let pairs = paired([self.source.list(), self.destination.list()]);
         let outcomes =
@@ -203,14 +211,17 @@ impl Mirror {
         Ok((all, surplus))
     }
 
-    /// The history on an S3 service is the mirror's own. A cluster's belongs to its bucket.
+    /// Returns whether the pass deletes surplus versions. The history on an S3 service belongs to
+    /// the mirror. The history in a cluster belongs to the bucket, so deleting from it also needs
+    /// `delete_versions`.
     fn deletes_versions(&self) -> bool {
         self.options.max_delete.is_some()
             && (self.options.delete_versions || self.destination.is_s3())
     }
 
-    /// Returns the name under which the source remembers a complete pass after a restore. A pass
-    /// ignores what it would not delete, so it must not vouch for one that deletes more.
+    /// Returns the name under which the source records a complete pass after a restore. The name
+    /// includes the deletion mode: a pass ignores data that it would not delete, so its record must
+    /// not count for a pass that deletes more.
     fn pass_name(&self) -> String {
         let mode = match self.options.max_delete {
             None => "+",
@@ -220,6 +231,7 @@ impl Mirror {
         format!("{mode}{}", blake3::hash(self.name.as_bytes()))
     }
 
+    /// Checks the source, prepares the destination, and returns the rules for planning.
     async fn prepare(&self) -> Result<Rules> {
         let MirrorOptions {
             max_delete,
@@ -272,6 +284,7 @@ impl Mirror {
         if self.options.dry_run || self.options.repair {
             return Ok(());
         }
+
         let report = |max_lag_ms| MirrorReport {
             max_lag_ms,
             completed_in_ms: completed_in.map(|time| time.as_millis() as u64),
@@ -315,7 +328,7 @@ impl Mirror {
         tokio::try_join!(self.source.history(name), self.destination.copies(name))
     }
 
-    /// Counts what a plan leaves undone.
+    /// Builds an outcome from the plan's pending removals, omissions and conflict.
     fn outcome_of(&self, name: &str, plan: &Plan) -> Outcome {
         let mut outcome = Outcome {
             removals: plan.removals.len(),
@@ -340,6 +353,8 @@ impl Mirror {
         outcome
     }
 
+    /// Confirms by a lookup that the source lacks a name that only the destination listed, and
+    /// counts its removals.
     async fn confirm_surplus(&self, rules: &Rules, name: &str) -> Result<Outcome> {
         if !rules.deletes || name.is_empty() {
             return Ok(Outcome::default());
@@ -359,19 +374,23 @@ impl Mirror {
                 "give each bucket a prefix of its own",
             ));
         }
+
         Ok(self.outcome_of(name, &plan(rules, &[], &copies, now_ms())))
     }
 
     async fn copy(&self, rules: &Rules, listed: &Listed, copy: Option<Listed>) -> Result<Outcome> {
         let name = &listed.name;
         let mut outcome = Outcome::default();
-        // What counts as equal depends on these rules too.
+
+        // Whether a copy counts as up to date also depends on these rules, so the index entry
+        // includes them.
         let copy = copy.map(|copy| {
             format!(
                 "{} {} {} {}",
                 copy.version, rules.deletes, rules.deletes_versions, rules.destination.has_history
             )
         });
+
         let index = self
             .index
             .as_ref()
@@ -389,6 +408,7 @@ impl Mirror {
         if name.is_empty() || self.excluded.contains(name) {
             return Ok(outcome);
         }
+
         let (originals, copies) = self.histories(name).await?;
         if originals.is_empty() {
             outcome.has_vanished = !listed.is_empty;
@@ -416,10 +436,12 @@ impl Mirror {
         {
             index.inspect(|(index, copy)| index.add(listed, copy));
         }
+
         Ok(outcome)
     }
 
-    /// Rewrites each lost version of a name from any original with its content.
+    /// Rewrites each lost version of a name from any version of the source that has the same
+    /// content.
     async fn repair(&self, rules: &Rules, name: &str) -> Result<Outcome> {
         let mut outcome = Outcome::default();
         if name.is_empty() {
@@ -502,6 +524,7 @@ impl Mirror {
                 _ => summary.updated += 1,
             }
         }
+
         if !plan.changes.is_empty() && !self.options.dry_run {
             let _room = self
                 .window
@@ -553,10 +576,11 @@ impl Mirror {
                 "check the order of SOURCE and DEST",
             ));
         }
+
         Ok(())
     }
 
-    /// Compares a name again, and returns the number of its removals.
+    /// Compares a name again, applies its removals, and returns their number.
     async fn remove(&self, rules: &Rules, name: &str) -> Result<u64> {
         let (originals, copies) = self.histories(name).await?;
         let plan = plan(rules, &originals, &copies, now_ms());
@@ -564,7 +588,7 @@ impl Mirror {
             return Ok(plan.removals.len() as u64);
         }
 
-        // A change since the first comparison waits for the next pass.
+        // If the name has changed since the first comparison, leave it to the next pass.
         if plan.conflict.is_some()
             || plan
                 .changes
@@ -573,6 +597,7 @@ impl Mirror {
         {
             return Ok(0);
         }
+
         self.source.check_reviewed().await?;
         self.destination
             .apply(rules, name, &plan.removals, &self.source)

@@ -8,7 +8,7 @@ use wmall_proto::versions::{LockMode, ObjectLock, Properties};
 use crate::object::{Change, MAX_VERSIONS, Status, Version};
 use crate::summary::Omissions;
 
-/// A retention that ends sooner than this is not copied, because it could end on its way.
+/// A retention that ends sooner than this is not copied, because it could expire during the copy.
 const MIN_RETENTION_MS: u64 = 10_000;
 
 /// What a mirror does where the destination has newer data than the source.
@@ -20,11 +20,11 @@ pub enum IfNewer {
     Fail,
     /// Keeps the data.
     Keep,
-    /// Follows the source.
+    /// Replaces the data with the source's.
     Replace,
 }
 
-/// What the decisions of one pass depend on.
+/// The options and the state of both sides, from which a pass plans its changes.
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
     pub(crate) source: Status,
@@ -37,7 +37,7 @@ pub(crate) struct Rules {
     /// Whether the source is a cluster, which knows when it was restored.
     pub(crate) knows_restores: bool,
     pub(crate) if_newer: IfNewer,
-    /// The source may have forgotten what was written before this time.
+    /// A metadata restore may have made the source lose ("forget") writes from before this time.
     pub(crate) unreconciled_before_ms: u64,
     /// A restore may have brought back the destination's delete markers from before this time.
     pub(crate) revived_before_ms: u64,
@@ -46,15 +46,18 @@ pub(crate) struct Rules {
 /// Why the destination keeps something that differs from the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Conflict {
-    /// The source may have had it before its restore.
+    /// The source may have had this data, and lost it in a metadata restore.
     Forgotten,
-    /// It was written later than the source's. Only the operator knows which of the two is good.
+    /// The destination's data was written later than the source's. Only the operator knows which is
+    /// correct.
     Newer,
 }
 
+/// The planned changes to one name in the destination.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
-    /// Newest first, so that readers of the destination never see an outdated version.
+    /// The changes that apply at once. They are ordered newest first, so that readers of the
+    /// destination never see an outdated version.
     pub(crate) changes: Vec<Change>,
     /// The changes that delete or hide content. They wait until everything has been copied.
     pub(crate) removals: Vec<Change>,
@@ -68,7 +71,7 @@ fn current(history: &[Version]) -> Option<&Version> {
     history.first().filter(|latest| latest.object.is_some())
 }
 
-/// Returns the protection of both locks, as far as `held` can be extended.
+/// Extends the lock `held` by the protection of `other`. An active retention keeps its mode.
 fn stronger(held: ObjectLock, other: ObjectLock, now_ms: u64) -> ObjectLock {
     let retention = match (held.retention, other.retention) {
         (Some(mut held), Some(other)) if held.binds(now_ms, false) => {
@@ -86,6 +89,8 @@ fn stronger(held: ObjectLock, other: ObjectLock, now_ms: u64) -> ObjectLock {
     }
 }
 
+/// Plans one name. `originals` is its history in the source and `copies` its history in the
+/// destination, both newest first.
 pub(crate) fn plan(rules: &Rules, originals: &[Version], copies: &[Version], now_ms: u64) -> Plan {
     let mut planner = Planner {
         rules,
@@ -137,6 +142,7 @@ impl Planner<'_> {
         }
     }
 
+    /// Plans only the current object, because one of the sides has no history.
     fn follow_current(&mut self, originals: &[Version], copies: &[Version]) {
         let noncurrent = originals
             .iter()
@@ -164,7 +170,8 @@ impl Planner<'_> {
         let (originals, beyond_limit) = originals.split_at(originals.len().min(MAX_VERSIONS));
         self.plan.omitted.versions += beyond_limit.len() as u64;
 
-        // A copy from before versioning, or by an earlier release, has another origin.
+        // A copy made before versioning was enabled, or by an earlier release, has a different
+        // origin than its original. It can still match the latest original by content.
         let stand_in = current(copies).filter(|copy| {
             originals
                 .iter()
@@ -216,8 +223,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Follows a source that has deleted its latest version, or has forgotten it, and keeps the copy
-    /// as a noncurrent version.
+    /// Handles a current copy that is newer than all versions of the source, which has deleted or
+    /// forgotten it. If the rules allow, hides the copy and keeps it as a noncurrent version.
     fn cover_surplus(&mut self, originals: &[Version], copies: &[Version]) {
         let is_surplus = |copy: &&Version| {
             originals
@@ -244,6 +251,7 @@ impl Planner<'_> {
         originals.first().is_some_and(is_newer) && !self.overrides(copy)
     }
 
+    /// Decides whether to delete a version that only the destination has.
     fn drop_surplus(&mut self, copy: &Version, originals: &[Version]) {
         let lock = copy.properties.lock;
         let is_locked = lock.legal_hold
@@ -274,6 +282,8 @@ impl Planner<'_> {
         }
     }
 
+    /// Adds `original` as the latest version, raising its origin above the existing copies if
+    /// necessary.
     fn add_on_top(&mut self, original: &Version, copies: &[Version]) {
         let latest = copies
             .first()
@@ -282,6 +292,7 @@ impl Planner<'_> {
             .origin
             .max(latest.map_or(0, |copy| copy.origin + 1));
         let condition = copies.first().map_or(Condition::Absent, Version::condition);
+
         self.add(
             Version {
                 origin,
@@ -302,7 +313,7 @@ impl Planner<'_> {
         lock
     }
 
-    /// Returns the properties that the destination can store, and counts the others.
+    /// Returns the properties that the destination can store, and counts the others as omitted.
     fn carried(&mut self, original: &Version) -> Properties {
         let mut properties = original.properties.clone();
         properties.lock = self.lasting(properties.lock);
@@ -315,6 +326,8 @@ impl Planner<'_> {
         properties
     }
 
+    /// Records that `copy` has the content of `original`, and plans any update of its tags and
+    /// lock.
     fn keep(&mut self, original: &Version, copy: &Version) {
         let held = &copy.properties;
         let mut wanted = Properties {
@@ -334,7 +347,8 @@ impl Planner<'_> {
             wanted.lock = lock;
         }
 
-        // Tags have no time, so any difference after a restore may be a forgotten change.
+        // Tags have no timestamp, so any difference after a restore may be a change that the source
+        // has forgotten.
         if wanted.tags != held.tags && !held.tags.is_empty() {
             let may_be_forgotten = self.may_be_forgotten(copy);
             if may_be_forgotten {

@@ -32,6 +32,7 @@ const MAX_OWN_BYTES: usize = 32 << 20;
 const MAX_KEY_BYTES: usize = 1024;
 const SETTINGS: &str = "bucket.json";
 
+// Keys of the user metadata that the mirror stores with each object.
 const CID: &str = "wmall-cid";
 const ORIGIN: &str = "wmall-origin";
 const CHUNK_SIZE: &str = "wmall-chunk-size";
@@ -87,7 +88,7 @@ pub(crate) fn damaged(what: &str) -> ClientError {
     )
 }
 
-/// Returns the directory of another mirror, if a listed name is that of its settings.
+/// Returns the directory of a nested mirror if `name` is that mirror's settings file.
 pub(crate) fn nested_mirror(name: &str) -> Option<&str> {
     name.strip_suffix(&format!("/{OWN}/{SETTINGS}"))
 }
@@ -95,7 +96,8 @@ pub(crate) fn nested_mirror(name: &str) -> Option<&str> {
 pub(crate) struct S3Bucket {
     store: AmazonS3,
     prefix: String,
-    /// The start of `prefix` at which the mirror begins. `None` if no mirror has written here.
+    /// The mirror's root directory, which is `prefix` or one of its parents. `None` if no mirror
+    /// has written here.
     root: Mutex<Option<String>>,
     pub(crate) service: Service,
     pub(crate) label: String,
@@ -105,6 +107,7 @@ impl S3Bucket {
     pub(crate) fn from_env(bucket: &str, prefix: String) -> Result<Self> {
         use AmazonS3ConfigKey as Key;
         let builder = AmazonS3Builder::from_env();
+
         // The library would otherwise ask the cloud's metadata service, which takes minutes to fail elsewhere.
         let sources = [
             Key::AccessKeyId,
@@ -123,6 +126,7 @@ impl S3Bucket {
                 CREDENTIALS,
             ));
         }
+
         let endpoint = [Key::S3Endpoint, Key::Endpoint]
             .iter()
             .find_map(|key| builder.get_config_value(key));
@@ -142,6 +146,7 @@ impl S3Bucket {
                 "use the forms s3://BUCKET/PREFIX and https://HOST:PORT",
             ));
         };
+
         let label = format!("s3://{bucket}/{prefix} at {}", host.trim_end_matches('/'));
         let builder = builder
             .with_bucket_name(bucket)
@@ -156,6 +161,7 @@ impl S3Bucket {
                 retry_timeout: RETRY_TIMEOUT,
                 ..RetryConfig::default()
             });
+
         // Amazon S3 rejects an upload without a checksum if the bucket has a default retention.
         let builder = match builder.get_config_value(&Key::Checksum) {
             Some(_) => builder,
@@ -201,12 +207,12 @@ impl S3Bucket {
         )
     }
 
-    /// Returns where a name's current object is.
+    /// Returns the path of a name's current object.
     pub(crate) fn object_path(&self, name: &str) -> Result<Path> {
         path(format!("{}{}", self.prefix, key_of(name)))
     }
 
-    /// Returns where the list of a name's versions is.
+    /// Returns the path of the record that lists a name's versions.
     pub(crate) fn record_path(&self, name: &str) -> Result<Path> {
         path(self.records_prefix() + &key_of(name))
     }
@@ -215,7 +221,7 @@ impl S3Bucket {
         self.own_key(&format!("names/{}", self.directory()))
     }
 
-    /// Returns where the content of a noncurrent version is.
+    /// Returns the path of a noncurrent version's content.
     pub(crate) fn archive_path(&self, name: &str, origin: u64) -> Result<Path> {
         let hash = blake3::hash(format!("{}{}", self.directory(), key_of(name)).as_bytes());
         path(self.own_key(&format!("versions/{hash}-{origin}")))
@@ -239,6 +245,7 @@ impl S3Bucket {
                 "expire old versions, and mirror with --delete",
             ));
         }
+
         self.store
             .put(path, bytes.into())
             .await
@@ -263,7 +270,8 @@ impl S3Bucket {
                         decode_settings(&bytes).ok_or_else(|| damaged(SETTINGS))?,
                     )));
                 }
-                // A key that is limited to its own prefix cannot see the parents.
+                // Ignore a denial for a parent directory, because the access key may be limited to
+                // its own prefix.
                 Err(why) if why.code() != ErrorCode::Denied || root == self.prefix => {
                     return Err(why);
                 }
@@ -284,7 +292,8 @@ impl S3Bucket {
         }
     }
 
-    /// An empty source is more likely a mistyped one.
+    /// Returns the state of this side as a source. An empty prefix that is not a mirror's root is
+    /// an error, because it is probably mistyped.
     pub(crate) async fn source_status(&self) -> Result<Status> {
         let (root, settings) = self.find_mirror().await?.unzip();
         self.set_root(root);
@@ -328,7 +337,8 @@ impl S3Bucket {
             return Err(self.taken(root, &other.name));
         }
 
-        // A directory that is not at its place in the outer mirror becomes a mirror of its own.
+        // Join an enclosing mirror only if the prefix is its root or matches the source's
+        // directory. Otherwise start a separate mirror.
         found.take_if(|(root, _)| {
             !["", &wanted.source.directory].contains(&&self.prefix[root.len()..])
         });
@@ -339,7 +349,8 @@ impl S3Bucket {
         let before = current.clone().unwrap_or_default();
         settings.keyring =
             choose_keyring(&settings, before.keyring.as_deref(), wanted.keeps_newer)?;
-        // Only a restore of the source's metadata takes these settings back.
+        // Never weaken retention or versioning. They can go backwards in the source only through a
+        // metadata restore.
         settings.rules.retention_ms = settings.rules.retention_ms.max(before.rules.retention_ms);
         settings.versioning = match (before.versioning, settings.versioning) {
             (_, locking @ Versioning::Locking(_)) | (locking @ Versioning::Locking(_), _) => {
@@ -422,7 +433,8 @@ impl S3Bucket {
             .boxed()
     }
 
-    /// Describes the object at a path. Only an object that no mirror wrote comes with its lock.
+    /// Describes the object at a path. The service's lock is included only for an object that no
+    /// mirror wrote.
     pub(crate) async fn describe(&self, location: &Path) -> Result<Option<Version>> {
         let head = GetOptions {
             head: true,
@@ -431,6 +443,7 @@ impl S3Bucket {
         let Some(head) = found(self.store.get_opts(location, head).await)? else {
             return Ok(None);
         };
+
         let own = |name: &'static str| {
             head.attributes
                 .get(&Attribute::Metadata(name.into()))
@@ -469,6 +482,7 @@ impl S3Bucket {
         object.chunk_size = own(CHUNK_SIZE)
             .and_then(|size| size.parse().ok())
             .ok_or_else(invalid)?;
+
         let encoded = match (own(ATTRIBUTES), own(ATTRIBUTES_HASH)) {
             (Some(text), _) => BASE64.decode(text.as_bytes()).ok(),
             (None, Some(hash)) => self
@@ -509,6 +523,8 @@ impl S3Bucket {
         stream::iter(parts).buffered(2).map_err(failed).boxed()
     }
 
+    /// Builds the S3 metadata of a copy. Attributes that are too large for it are uploaded as a
+    /// separate object.
     async fn metadata(&self, origin: u64, object: &Object) -> Result<object_store::Attributes> {
         let mut all = object.attributes.as_ref().map(native).unwrap_or_default();
         let mut set = |name: &'static str, value: String| {
@@ -517,6 +533,7 @@ impl S3Bucket {
         object.cid.iter().for_each(|cid| set(CID, cid.to_string()));
         set(ORIGIN, origin.to_string());
         set(CHUNK_SIZE, object.chunk_size.to_string());
+
         match object.attributes.as_ref().map(codec::encode) {
             Some(bytes) if bytes.len() <= MAX_INLINE_BYTES => {
                 set(ATTRIBUTES, BASE64.encode(&bytes))
@@ -556,6 +573,7 @@ impl S3Bucket {
                 content,
                 PART_BYTES.max(object.size.div_ceil(MAX_PARTS)) as usize,
             );
+
             let sent = parts
                 .try_for_each_concurrent(2, |part| {
                     let sending = upload.put_part(part);
@@ -579,7 +597,8 @@ impl S3Bucket {
         Err(damaged("the new copy"))
     }
 
-    /// Keeps a damaged copy from passing for a good one. The mirror may lack the right to delete.
+    /// Overwrites a damaged copy with an empty object that has an invalid CID, so that it cannot
+    /// pass for a good copy. The mirror may lack the right to delete it.
     pub(crate) async fn invalidate(&self, path: &Path) -> Result<()> {
         let invalid =
             object_store::Attributes::from_iter([(Attribute::Metadata(CID.into()), "damaged")]);
@@ -595,7 +614,8 @@ impl S3Bucket {
     }
 }
 
-/// Cuts content into parts of exactly `size` bytes, as some services require, and a last one.
+/// Splits content into parts of exactly `size` bytes, as some services require. The last part may
+/// be shorter.
 fn in_parts(content: Content<'_>, size: usize) -> BoxStream<'_, Result<PutPayload>> {
     stream::try_unfold(
         (content.fuse(), Bytes::new()),

@@ -1,4 +1,4 @@
-//! Reads the tags, locks and versioning of an S3 service itself, which `object_store` cannot.
+//! Reads an S3 service's native tags, locks and versioning, which `object_store` does not expose.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +28,8 @@ const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC
 const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 const DAY_MS: u64 = 86_400_000;
 
-/// A request to an S3 service is repeated this often, but not after [`RETRY_TIMEOUT`].
+/// Maximum number of retries of a request to an S3 service. Retries also stop after
+/// [`RETRY_TIMEOUT`].
 pub(crate) const MAX_RETRIES: usize = 5;
 pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -65,6 +66,7 @@ pub(crate) fn lock_of(headers: &HeaderMap) -> ObjectLock {
                 .as_millis() as u64,
         })
     };
+
     ObjectLock {
         retention: retention(),
         legal_hold: header("legal-hold") == Some("ON"),
@@ -142,6 +144,7 @@ pub(crate) struct KnownVersioning {
     pub(crate) is_complete: bool,
 }
 
+/// Sends the signed S3 requests for which `object_store` has no API.
 pub(crate) struct Service {
     http: HttpClient,
     credentials: AwsCredentialProvider,
@@ -168,7 +171,8 @@ impl Service {
             None => format!("https://s3.{region}.amazonaws.com/{bucket}"),
         };
 
-        // The builder does not give out the client's options that it has read.
+        // The builder does not expose its HTTP client options, so read them from the environment
+        // again.
         let mut options = ClientOptions::new().with_allow_http(true);
         for (name, value) in std::env::vars_os() {
             let name = name.to_string_lossy().to_lowercase();
@@ -178,6 +182,7 @@ impl Service {
                 options = options.with_config(key, value.to_string_lossy());
             }
         }
+
         Ok(Self {
             http: Connector.connect(&options)?,
             credentials: store.credentials().clone(),
@@ -186,7 +191,8 @@ impl Service {
         })
     }
 
-    /// Returns `None` if the key lacks the right, and the default if the service lacks the feature.
+    /// Fetches and parses an XML document, with retries. Returns `None` if access is denied, and
+    /// the default value if the service lacks the feature.
     async fn get<T: Default + DeserializeOwned>(&self, target: &str) -> Result<Option<T>> {
         let started = Instant::now();
         let mut response = self.send(target).await;
@@ -207,7 +213,7 @@ impl Service {
         }
     }
 
-    /// Fails unless the response is final.
+    /// Sends one signed GET request. A status that should be retried is returned as an error.
     async fn send(&self, target: &str) -> Result<(StatusCode, Bytes)> {
         let credential = self
             .credentials
@@ -230,7 +236,7 @@ impl Service {
         }
     }
 
-    /// Returns `None` if the key may not read the tags.
+    /// Returns an object's tags, or `None` if the access key may not read them.
     pub(crate) async fn tags(&self, path: &Path) -> Result<Option<Tags>> {
         let target = format!("{}?tagging=", utf8_percent_encode(path.as_ref(), IN_PATH));
         let Some(tagging) = self.get::<Tagging>(&target).await? else {
@@ -245,8 +251,10 @@ impl Service {
         let locking = self.get::<Configuration>("?object-lock=").await?;
         let may_have_locks = locking.is_none();
         let locking = locking.unwrap_or_default();
+
         if locking.object_lock_enabled == "Enabled" {
             let Period { mode, days, years } = locking.rule.default_retention;
+            // Four years have 1461 days.
             let period_ms =
                 (u64::from(days) + (u64::from(years) * 1461).div_ceil(4)).saturating_mul(DAY_MS);
             let default = parse_mode(&mode).map(|mode| DefaultRetention { mode, period_ms });
@@ -272,7 +280,8 @@ impl Service {
         })
     }
 
-    /// Returns `None` if the key may not list versions.
+    /// Counts the noncurrent versions under `prefix`. Returns `None` if the access key may not list
+    /// versions.
     pub(crate) async fn count_noncurrent(&self, prefix: &str) -> Result<Option<u64>> {
         let parameter =
             |name, value: &str| format!("&{name}={}", utf8_percent_encode(value, IN_QUERY));
@@ -313,7 +322,7 @@ mod tests {
 
     use super::*;
 
-    /// Asks a service that responds with these statuses, in order, for a bucket's versioning.
+    /// Reads a bucket's versioning from a mock service that responds with `statuses` in order.
     async fn versioning(statuses: &[u16]) -> (Versioning, bool) {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
@@ -338,6 +347,7 @@ mod tests {
             .with_secret_access_key("secret");
         let store = builder.clone().build().unwrap();
         let service = Service::new(&builder, &store, Some(&endpoint), "b").unwrap();
+
         let asking = async { service.versioning().await.unwrap() };
         let known = tokio::join!(asking, serving).0;
         (known.versioning, known.is_complete)

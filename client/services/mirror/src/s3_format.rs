@@ -10,7 +10,7 @@ use wmall_proto::{FileId, codec};
 
 use crate::object::{Object, Settings, Version};
 
-/// The directory of the mirror's own objects.
+/// The directory of the mirror's internal objects, such as settings, records and archived versions.
 pub(crate) const OWN: &str = ".wmall";
 const ESCAPE: &str = ".wmall-";
 const USER_METADATA: &str = "x-amz-meta-";
@@ -39,7 +39,7 @@ pub(crate) fn key_of(name: &str) -> String {
     .join("/")
 }
 
-/// Returns `None` for the own objects of a mirror.
+/// Returns the name for a key by reversing `key_of`, or `None` for a mirror's internal objects.
 pub(crate) fn name_of(key: &str) -> Option<String> {
     let segments = key.split('/').map(|segment| {
         segment
@@ -69,6 +69,7 @@ pub(crate) fn native(attributes: &Attributes) -> object_store::Attributes {
             .filter(|name| !name.starts_with("wmall-"));
         let fits = value.iter().all(|byte| (b' '..=b'~').contains(byte))
             && bytes + name.len() + value.len() <= MAX_NATIVE_BYTES;
+
         if let Some(attribute) = of_content
             .or(of_user.map(|name| Attribute::Metadata(name.to_string().into())))
             .filter(|_| fits)
@@ -80,6 +81,7 @@ pub(crate) fn native(attributes: &Attributes) -> object_store::Attributes {
             );
         }
     }
+
     all
 }
 
@@ -233,6 +235,7 @@ mod tests {
             let key = object_store::path::Path::parse(key_of(name)).unwrap();
             assert_eq!(name_of(key.as_ref()).unwrap(), name);
         }
+
         assert_eq!(key_of("a/.wmall-x"), "a/.wmall-x");
         assert_eq!(name_of(".wmall/bucket.json"), None);
     }

@@ -1,8 +1,9 @@
 //! Keeps a name's versions, tags and locks on an S3 service, whatever features the service has.
 //!
-//! The current object is under its name. A *record* lists the versions, and the content of the
-//! noncurrent ones is *archived* among the mirror's own objects. A kill loses no version: content is
-//! archived and recorded before it is overwritten, and the current object counts without a record.
+//! The current object is stored under its name. A *record* lists the versions, and the content of
+//! noncurrent versions is *archived* among the mirror's internal objects. A crash loses no version:
+//! content is archived and recorded before it is overwritten, and the current object counts as a
+//! version even if no record lists it.
 
 use object_store::path::Path;
 use wmall_proto::ErrorCode;
@@ -16,9 +17,9 @@ pub(crate) struct History<'a> {
     bucket: &'a S3Bucket,
     name: &'a str,
     object_path: Path,
-    /// The origin of the object under the name.
+    /// The origin of the object that is stored under the name itself.
     shown: Option<u64>,
-    /// The record on the service.
+    /// The record as last read from or written to the service.
     saved: Option<Vec<u8>>,
     pub(crate) versions: Vec<Version>,
 }
@@ -99,7 +100,7 @@ impl<'a> History<'a> {
             .is_some_and(|object| object.s3_path.as_ref() != Some(&self.object_path))
     }
 
-    /// Makes the changes. After an error, the earlier ones stay.
+    /// Applies the changes in order. If a change fails, the earlier changes are still saved.
     pub(crate) async fn apply(
         mut self,
         changes: &[Change],
@@ -185,11 +186,13 @@ impl<'a> History<'a> {
         if !keeps_history {
             self.versions.clear();
         }
+
         self.insert(version);
         Ok(())
     }
 
-    /// Archives the object under the name if the history still needs it there.
+    /// Archives the object that is stored under the name, if its version is still in the history
+    /// and not yet archived.
     async fn archive_shown(&mut self) -> Result<()> {
         let shown = self
             .versions
@@ -211,7 +214,8 @@ impl<'a> History<'a> {
                 object: Some(object.at(&path)),
                 ..version
             }),
-            // The copy has rotted. The next pass takes that version from the source.
+            // The current object is corrupt. Invalidate it, so that the next pass copies that
+            // version from the source again.
             Err(why)
                 if why.code() == ErrorCode::Corrupt
                     && Some(cid_of(self.bucket.read(&object), object.chunk_size).await?)
@@ -222,6 +226,7 @@ impl<'a> History<'a> {
             }
             Err(why) => return Err(why),
         }
+
         self.save().await
     }
 
@@ -251,6 +256,8 @@ impl<'a> History<'a> {
         }
     }
 
+    /// Writes or removes the name's record. A single current object without properties needs no new
+    /// record.
     async fn save(&mut self) -> Result<()> {
         let path = self.bucket.record_path(self.name)?;
         let is_plain = |version: &Version| {

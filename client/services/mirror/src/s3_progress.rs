@@ -1,4 +1,5 @@
-//! Times a request out when it makes no progress, however long a slow link makes it.
+//! Times out a request only when it stops making progress, so that a slow link can take as long as
+//! it needs.
 
 use std::pin::{Pin, pin};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use object_store::PutPayload;
 use object_store::client::{HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody};
 use tokio::time::{Instant, timeout};
 
-/// The unit in which the progress of an upload shows.
+/// The granularity at which the progress of an upload is detected.
 const PIECE_BYTES: usize = 16 << 10;
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
@@ -55,7 +56,8 @@ pub(crate) async fn execute(
             break response?.into_parts();
         }
 
-        // The library has no callback, but the connection holds a reference to the piece that it sends.
+        // `object_store` has no progress callback, but the connection holds a reference to the
+        // piece that it is sending.
         let sending = pieces.iter().position(|piece| !piece.is_unique());
         if std::mem::replace(&mut position, sending) != sending {
             moved_at = Instant::now();
@@ -78,6 +80,7 @@ pub(crate) async fn execute(
             ));
         }
     }
+
     Ok(hyper::Response::from_parts(head, whole.into()))
 }
 
@@ -92,12 +95,14 @@ mod tests {
     const MIB: usize = 1 << 20;
     const LIMIT: Duration = Duration::from_secs(3);
 
-    /// Uploads 64 MiB to a server that takes twice the limit to read them, or stops after `most`.
+    /// Uploads 64 MiB to a server that needs twice `LIMIT` to read them all, and that stops reading
+    /// after `max_mib` MiB.
     async fn upload(most: usize) -> Result<(), HttpErrorKind> {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(256 << 10).unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let listener = socket.listen(1).unwrap();
+
         let serving = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             for _ in 0..most {
@@ -121,6 +126,7 @@ mod tests {
             .header("content-length", 64 * MIB)
             .body(vec![0; 64 * MIB].into())
             .unwrap();
+
         let (result, _stream) = tokio::join!(execute(&client, request, LIMIT), serving);
         result.map(drop).map_err(|error| error.kind())
     }

@@ -1,5 +1,6 @@
-//! Prepares the responses of an S3 service for `object_store`, which drops some headers, quotes errors as
-//! XML, and rejects non-ASCII headers, or a whole listing because of one key that it cannot address.
+//! Adapts the responses of an S3 service for `object_store`. That library drops some headers,
+//! reports errors as raw XML, rejects non-ASCII headers, and rejects a whole listing if it cannot
+//! address one of its keys.
 
 use async_trait::async_trait;
 use object_store::ClientOptions;
@@ -17,7 +18,7 @@ const MAX_ERROR_CHARS: usize = 300;
 /// A request fails once it has neither sent nor received anything for this long.
 const STALL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
-/// All headers of a response, in its extensions.
+/// The unfiltered headers of a response, which are stored in the response's extensions.
 #[derive(Clone, Default)]
 pub(crate) struct RawHeaders(pub(crate) hyper::HeaderMap);
 
@@ -73,6 +74,7 @@ fn error_text(body: &str) -> String {
         code: String,
         message: String,
     }
+
     let text = quick_xml::de::from_str(body).map_or(body.into(), |Error { code, message }| {
         format!("{code}: {message}")
     });
@@ -82,7 +84,8 @@ fn error_text(body: &str) -> String {
         .collect()
 }
 
-/// Escapes the keys that the library would reject. The mirror then finds no such object, and reports that one as failed.
+/// Escapes the keys in a listing that `object_store` would reject. The mirror then finds no object
+/// under such a key, and reports only that object as failed.
 fn with_addressable_keys(listing: &str) -> String {
     let rewritten = |element: &str| {
         let (key, rest) = element.split_once("</Key>")?;
@@ -92,6 +95,7 @@ fn with_addressable_keys(listing: &str) -> String {
             escape(key_of(&key.replace(char::is_control, "\u{fffd}")))
         ))
     };
+
     Vec::from_iter(
         listing
             .split("<Key>")

@@ -52,7 +52,7 @@ impl Side {
     ///
     /// # Errors
     ///
-    /// Fails if they have no credentials, or an invalid endpoint.
+    /// Fails if the variables give no credentials, or an invalid endpoint.
     pub fn s3(bucket: &str, prefix: &str) -> Result<Self> {
         let side = S3Bucket::from_env(bucket, directory(prefix))?;
         Ok(Self {
@@ -112,7 +112,8 @@ impl Side {
         }
     }
 
-    /// Counts the noncurrent versions that a mirror cannot read. `None` if the key may not ask.
+    /// Counts the noncurrent versions that a mirror cannot read. Returns `None` if the access key
+    /// may not list versions.
     pub(crate) async fn count_unreadable_versions(&self, status: &Status) -> Result<Option<u64>> {
         match &self.store {
             Store::S3(side) if !side.is_mirror() => side.count_foreign_versions(status).await,

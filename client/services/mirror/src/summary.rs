@@ -13,7 +13,7 @@ const MAX_LISTED: usize = 1000;
 pub struct MirrorSummary {
     /// Number of objects and versions that were copied.
     pub copied: u64,
-    /// Their stored size in bytes.
+    /// Stored size of the copied objects and versions, in bytes.
     pub bytes: u64,
     /// Number of objects that the destination already had.
     pub unchanged: u64,
@@ -25,7 +25,7 @@ pub struct MirrorSummary {
     pub updated: u64,
     /// Number of objects that were left alone, because the destination has newer data.
     pub newer: u64,
-    /// Number of those that the source may have forgotten in a metadata restore.
+    /// Number of the `newer` objects that the source may have lost in a metadata restore.
     pub forgotten: u64,
     /// The first 1,000 objects that are newer in the destination, unless they count as failed.
     pub kept: Vec<String>,
@@ -37,7 +37,7 @@ pub struct MirrorSummary {
     pub has_unknown_history: bool,
     /// Number of objects that failed.
     pub failed: u64,
-    /// The first 1,000 of them.
+    /// The first 1,000 objects that failed.
     pub failures: Vec<FailedObject>,
 }
 
@@ -45,7 +45,7 @@ pub struct MirrorSummary {
 #[derive(Debug, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct FailedObject {
-    /// Its name, without the mirror's prefix.
+    /// The object's name, without the mirror's prefix.
     pub name: String,
     /// The error's code.
     pub code: ErrorCode,
@@ -86,7 +86,7 @@ impl MirrorSummary {
     }
 }
 
-/// The parts of a source that a mirror could not carry.
+/// The parts of a source that a mirror could not copy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Omissions {

@@ -1,6 +1,8 @@
-//! Pages as data: a [`Document`] renders as HTML and as JSON, so that both forms always show the same.
+//! Pages as data: a [`Document`] renders as HTML and as JSON, so that both forms always have the
+//! same content.
 //!
-//! Every figure, fact and column has a key in snake case. It is the field's name in JSON and, with spaces, its label.
+//! Every figure, fact and column has a key in snake case. The key is the field name in JSON. In
+//! HTML it becomes the label, with spaces for underscores.
 
 use askama::Template;
 use serde_json::{Map, Value, json};
@@ -9,7 +11,7 @@ use crate::form::Form;
 use crate::plot::Plot;
 use crate::render;
 
-/// One value, as people and as programs read it.
+/// A value, with its text for HTML and its form for JSON.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Cell {
     pub(crate) text: String,
@@ -20,12 +22,12 @@ pub struct Cell {
 }
 
 impl Cell {
-    /// A text, which is the same in JSON.
+    /// Creates a cell whose text is also its JSON value.
     pub fn text(text: impl ToString) -> Self {
         Self::new(text.to_string(), text.to_string())
     }
 
-    /// A text with another value for JSON.
+    /// Creates a cell that shows `text` in HTML and has `value` in JSON.
     pub fn new(text: impl ToString, value: impl Into<Value>) -> Self {
         Self {
             text: text.to_string(),
@@ -93,7 +95,8 @@ pub enum Block {
         cards: Vec<Card>,
         empty: &'static str,
     },
-    /// What some images show, and their paths on the same site. JSON lists the paths under `images`.
+    /// A description of some images, and their paths on the same site. JSON lists the paths under
+    /// `images`.
     Images(String, Vec<String>),
     /// A chart.
     Chart(Plot),
@@ -184,7 +187,7 @@ pub struct Document {
     data: Vec<Block>,
 }
 
-/// What surrounds the content of every page of a site.
+/// The header, navigation and footer that surround every page of a site.
 #[derive(Debug, Clone, Default)]
 pub struct Frame<'a> {
     /// Name of the site.
@@ -195,7 +198,7 @@ pub struct Frame<'a> {
     pub path: &'a str,
     /// Whether the site can be searched now.
     pub has_search: bool,
-    /// Who is signed in, or the way to sign in: a label and a path.
+    /// The label and path of a link to the signed-in user, or to the sign-in page.
     pub user: Option<(String, String)>,
     /// The label and the path of the button that ends the session.
     pub leave: Option<(&'a str, &'a str)>,
@@ -207,10 +210,10 @@ pub struct Frame<'a> {
     pub json: Option<String>,
 }
 
-/// The language of a page's own words.
+/// The language of a page's titles, labels and paragraphs.
 #[derive(Debug, Clone, Copy)]
 pub struct Language {
-    /// Its tag, such as `zh-Hans`.
+    /// The language tag, such as `zh-Hans`.
     pub tag: &'static str,
     /// Translates an English title, label or paragraph. The texts of cells never pass through it.
     pub translate: fn(&str) -> &str,
@@ -225,6 +228,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
+    /// Translates a text into the page's language.
     fn t<'t>(&self, text: &'t str) -> &'t str {
         self.language
             .map_or(text, |language| (language.translate)(text))
@@ -245,7 +249,8 @@ impl Page<'_> {
         .into()
     }
 
-    /// A column of numbers has its heading on the right, like its cells.
+    /// Returns the CSS class of a column's heading. A numeric column's heading is right-aligned,
+    /// like its cells.
     fn column_class(&self, rows: &[Vec<Cell>], at: &usize) -> &'static str {
         let is_number = |row: &Vec<Cell>| {
             row.get(*at)
@@ -258,6 +263,7 @@ impl Page<'_> {
         }
     }
 
+    /// Returns the SVG path of a QR code's dark modules, offset by a margin of four modules.
     fn qr_path(&self, rows: &[Vec<bool>]) -> String {
         let modules = rows
             .iter()
@@ -334,7 +340,8 @@ impl Document {
         })
     }
 
-    /// Adds a block that only JSON has. It replaces an earlier one with the same key there.
+    /// Adds a block that appears only in JSON, where it replaces an earlier block with the same
+    /// key.
     #[must_use]
     pub fn with_data(mut self, block: Block) -> Self {
         self.data.push(block);
@@ -380,6 +387,7 @@ mod tests {
             }),
         ];
         let document = Document::new(evil).section(evil, blocks);
+
         assert!(
             !document
                 .html(&Frame {

@@ -78,6 +78,8 @@ fn number(value: f64) -> String {
 }
 
 impl Plot {
+    /// Returns the SVG path of the series at index `position`. `top` is the value at the top of the
+    /// chart.
     fn path(&self, position: usize, points: &[(u64, f64)], top: f64) -> String {
         let (from, until) = self.span_ms;
         let x = |ms: u64| {
@@ -85,6 +87,7 @@ impl Plot {
                 / until.saturating_sub(from).max(1) as f64
         };
         let bar = x(from + DAY_MS) * 0.8 / self.series.len() as f64;
+
         let step = |(at, (ms, value)): (usize, &(u64, f64))| {
             let x = x(*ms);
             let y = HEIGHT * (1.0 - value / top);
@@ -100,6 +103,7 @@ impl Plot {
                 Shape::Steps => format!("H{x:.1}V{y:.1}"),
             }
         };
+
         let end = (self.shape == Shape::Steps && !points.is_empty()).then(|| format!("H{WIDTH}"));
         points.iter().enumerate().map(step).chain(end).collect()
     }
@@ -113,10 +117,12 @@ impl Plot {
                 .map(|(_, value)| *value)
         };
         let top = round_up(values().fold(0.0, f64::max));
+
         let describe = |(name, points): &(&str, Vec<(u64, f64)>)| match points.last() {
             Some((_, last)) => format!("{name}: latest value {} {}", number(*last), self.unit),
             None => format!("{name}: no values"),
         };
+
         let (from, until) = self.span_ms;
         let is_days = self.shape == Shape::Days || until.saturating_sub(from) > 3 * DAY_MS;
         let end = |ms: u64| {
@@ -125,6 +131,7 @@ impl Plot {
                 .take(if is_days { 10 } else { 16 })
                 .collect()
         };
+
         render(&Drawing {
             plot: self,
             summary: Vec::from_iter(self.series.iter().map(describe)).join("; "),

@@ -1,7 +1,8 @@
-//! What the translated sites share. Internal and unstable.
+//! Helpers that the translated sites share. Internal and unstable.
 
 /// Whether an `Accept-Language` header ranks Chinese above English.
 pub fn prefers_chinese(header: &str) -> bool {
+    // `max_by_key` returns the last maximum, so reversing lets the first language win a tie.
     let ranked = header.split(',').rev().filter_map(|item| {
         let (tag, weight) = item.split_once(';').unwrap_or((item, "q=1"));
         let weight = (weight.trim().strip_prefix("q=")?.parse::<f32>().ok()? * 1000.0) as u16;
@@ -13,7 +14,8 @@ pub fn prefers_chinese(header: &str) -> bool {
         .is_some_and(|(_, language)| language == "zh")
 }
 
-/// Fills in the places `{}` of a template. A translation can number them, from `{0}` on.
+/// Replaces the `{}` placeholders of a template with `values`. A translation can reorder them by
+/// number, starting at `{0}`.
 pub fn fill(template: &str, values: &[String]) -> String {
     let piece = |(at, piece): (usize, &str)| match piece.split_once('}') {
         Some((number, rest)) => {

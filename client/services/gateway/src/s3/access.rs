@@ -35,6 +35,7 @@ pub(super) async fn get_bucket_policy(
     if rights.is_empty() {
         return Err(not_configured("NoSuchBucketPolicy"));
     }
+
     let stored = call
         .client()
         .document(bucket, Document::Policy)
@@ -106,6 +107,7 @@ pub(super) async fn get_public_access_block(
         .s3()?
         .block;
     let block = block.ok_or_else(|| not_configured("NoSuchPublicAccessBlockConfiguration"))?;
+
     let configuration = dto::PublicAccessBlockConfiguration {
         block_public_acls: Some(block.rejects_public),
         ignore_public_acls: Some(block.ignores_public),
@@ -135,6 +137,7 @@ fn grants(call: &Call, is_public: bool) -> Vec<dto::Grant> {
         }),
         permission: Some(dto::Permission::from_static(permission)),
     };
+
     let public = is_public.then(|| {
         grant(
             "Group",
@@ -152,7 +155,7 @@ fn grants(call: &Call, is_public: bool) -> Vec<dto::Grant> {
         .collect()
 }
 
-/// Returns the canned ACL that a request gives, by its name or by its grants.
+/// Returns the canned ACL that a request specifies, either by name or as the equivalent grants.
 fn canned<'a>(
     call: &Call,
     name: Option<&'a str>,
@@ -166,6 +169,7 @@ fn canned<'a>(
             )
         }))
     };
+
     match (
         name,
         policy.map(|policy| essence(policy.grants.unwrap_or_default())),
@@ -207,6 +211,7 @@ pub(super) async fn put_bucket_acl(
         input.acl.as_ref().map(|acl| acl.as_str()),
         input.access_control_policy,
     )?)?;
+
     call.client()
         .set_public(bucket_name(&input.bucket)?, is_public)
         .await
@@ -224,6 +229,7 @@ pub(super) async fn get_object_acl(
         request.input.version_id.as_deref(),
     )?;
     call.version(&version, false).await?;
+
     let is_public = call
         .gateway
         .sessions
@@ -231,6 +237,7 @@ pub(super) async fn get_object_acl(
         .permits(&version.bucket, &version.name, Permission::Read)
         .await
         .s3()?;
+
     reply(dto::GetObjectAclOutput {
         grants: Some(grants(call, is_public)),
         owner: call.owner(),
@@ -245,6 +252,7 @@ pub(super) async fn put_object_acl(
     let input = request.input;
     let version = version_ref(&input.bucket, &input.key, input.version_id.as_deref())?;
     call.version(&version, false).await?;
+
     let acl = canned(
         call,
         input.acl.as_ref().map(|acl| acl.as_str()),
@@ -252,6 +260,7 @@ pub(super) async fn put_object_acl(
     )?;
     let place = (version.bucket, version.name);
     write::admit(call, &place, None).await?;
+
     // s3cmd copies an ACL along with its object, and tolerates only 501.
     let checked = write::admit(call, &place, Some(acl)).await;
     checked.map_err(|error| {

@@ -22,6 +22,7 @@ pub(super) async fn create_bucket(
         .acl
         .map_or(Ok(false), |acl| super::write::is_public_acl(acl.as_str()))?;
     let is_locking = input.object_lock_enabled_for_bucket == Some(true);
+
     let wanted = input
         .create_bucket_configuration
         .and_then(|configuration| configuration.location_constraint);
@@ -31,8 +32,10 @@ pub(super) async fn create_bucket(
             "this gateway's region is {region}"
         ));
     }
+
     let name = bucket_name(&input.bucket)?;
-    // Tools create their bucket before each upload, also with a key that may only write to it.
+    // Tools try to create their bucket before each upload, even with a key that may only write to
+    // it.
     let existing = call.client().is_public(name.clone()).await;
     if existing
         .as_ref()
@@ -51,6 +54,7 @@ pub(super) async fn create_bucket(
                 "a new bucket's name must follow the rules of S3"
             ));
         }
+
         call.client()
             .create_bucket(name.clone(), None, BucketRules::default())
             .await
@@ -66,6 +70,7 @@ pub(super) async fn create_bucket(
             "the bucket already exists"
         ));
     }
+
     Ok(S3Response::new(dto::CreateBucketOutput {
         location: Some(format!("/{}", input.bucket)),
     }))
@@ -80,6 +85,7 @@ async fn set_up(call: &Call, name: &BucketName, is_public: bool, is_locking: boo
                 .s3()?;
         }
     }
+
     if is_public {
         call.client().set_public(name.clone(), true).await.s3()?;
     }
@@ -134,9 +140,11 @@ async fn visible(call: &Call) -> S3Result<Vec<Bucket>> {
         .iter()
         .map(|scope| scope.bucket.clone())
         .collect();
+    // A scope without a bucket covers all buckets.
     let Some(named) = named else {
         return call.client().buckets().await.s3();
     };
+
     let mut buckets = Vec::new();
     for name in named {
         match call.client().bucket(name).await {
@@ -158,6 +166,7 @@ pub(super) async fn list_buckets(
         ..
     } = request.input;
     let limit = max_buckets.unwrap_or(10_000).clamp(1, 10_000) as usize;
+
     let mut buckets = visible(call).await?;
     buckets.retain(|b| {
         b.name
@@ -166,6 +175,7 @@ pub(super) async fn list_buckets(
             && Some(b.name.as_str()) > after.as_deref()
     });
     let continuation_token = (buckets.len() > limit).then(|| buckets[limit - 1].name.to_string());
+
     let entry = |bucket: Bucket| dto::Bucket {
         name: Some(bucket.name.to_string()),
         creation_date: Some(time(bucket.created_ms).into()),

@@ -24,7 +24,7 @@ use crate::{attributes, properties};
 /// Minimum size of every part but the last, in bytes.
 const MIN_PART_BYTES: u64 = 5 << 20;
 const MAX_OBJECT_BYTES: u64 = 5 << 40;
-/// Number of manifests of parts that are fetched concurrently.
+/// Number of part manifests that are fetched concurrently.
 const CONCURRENT_MANIFESTS: usize = 16;
 
 /// Returns the upload's attributes and the parts that the request lists.
@@ -43,12 +43,14 @@ async fn chosen_parts(
             break stored;
         }
     };
+
     if !listed.is_sorted_by(|a, b| a.part_number < b.part_number) {
         return Err(s3_error!(
             InvalidPartOrder,
             "the parts must be listed in ascending order"
         ));
     }
+
     let choose = |listed: &dto::CompletedPart| {
         let number = listed.part_number.unwrap_or(0);
         let sums = [
@@ -76,6 +78,7 @@ async fn chosen_parts(
         })
     };
     let parts: Vec<Part> = listed.iter().map(choose).collect::<S3Result<_>>()?;
+
     match parts
         .iter()
         .rev()
@@ -100,6 +103,7 @@ async fn assemble(
     headers: &http::HeaderMap,
 ) -> S3Result<(FileId, VersionOutcome, Attributes)> {
     let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
+
     let algorithm = algorithm_of(&stored)?;
     let full = attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT");
     let part_sum = |part: &Part| {
@@ -113,6 +117,7 @@ async fn assemble(
     let sums = algorithm.and_then(|_| parts.iter().map(part_sum).collect::<Option<Vec<_>>>());
     let sum =
         algorithm.and_then(|name| Some((name, digests::combine(name, full, sums.as_ref()?)?)));
+
     for name in digests::ALGORITHMS {
         // A composite checksum may be given without the number of parts.
         let agrees = |given: &str| {
@@ -127,6 +132,7 @@ async fn assemble(
             ));
         }
     }
+
     let size: u64 = parts.iter().map(|part| part.size).sum();
     if header(headers, "x-amz-mp-object-size").is_some_and(|given| given != size.to_string()) {
         return Err(s3_error!(
@@ -134,6 +140,7 @@ async fn assemble(
             "the parts have {size} bytes, which is not x-amz-mp-object-size"
         ));
     }
+
     stored.headers.retain(|(name, _)| !name.starts_with(PREFIX));
     let mut initial = http::HeaderMap::new();
     stored
@@ -142,20 +149,24 @@ async fn assemble(
         .for_each(|(name, value)| attributes::set(&mut initial, &name, value));
     let mut properties = properties::from_request(&initial)?;
     properties.parts = crate::parts::encode(&parts, &sums.unwrap_or_default());
+
     // The retention may have ended during the upload.
     properties
         .lock
         .retention
         .take_if(|retention| !retention.binds(wmall_runtime::clock::now_ms(), false));
+
     stored.etag = etag.into();
     attributes::add_checksum(&mut stored, sum);
+
     if size > MAX_OBJECT_BYTES {
         return Err(s3_error!(
             EntityTooLarge,
             "an object can have at most 5 TiB"
         ));
     }
-    // The chunk ids of the parts, and those of the object.
+
+    // Reserve memory for the chunk ids of the parts and of the object.
     call.reserve(size >> 16).await?;
     let options = write::options(
         &upload.to,
@@ -164,6 +175,7 @@ async fn assemble(
     let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
     // A part is in the bucket's pool, even if its file was first stored in another.
     let pool = call.client().bucket(upload.to.0.clone()).await.s3()?.pool;
+
     call.is_long.notify_one();
     let fetch = async |part: Part| {
         let multipart = Multipart {
@@ -184,11 +196,13 @@ async fn assemble(
                 .map(|keys| keys.for_object(Some(&part.attributes))),
         })
     };
+
     let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
     let files: Vec<_> = stream::iter(fetches)
         .buffered(CONCURRENT_MANIFESTS)
         .try_collect()
         .await?;
+
     let (file, version) = write::concatenate(
         call,
         options,
@@ -208,11 +222,13 @@ pub(super) async fn complete_multipart_upload(
     let S3Request { input, headers, .. } = request;
     let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
     write::admit(call, &upload.to, header(&headers, "x-amz-acl")).await?;
+
     let listed = input
         .multipart_upload
         .and_then(|upload| upload.parts)
         .filter(|parts| !parts.is_empty());
     let listed = listed.ok_or_else(|| s3_error!(MalformedXML, "the request lists no parts"))?;
+
     let md5s: Vec<[u8; 16]> = listed
         .iter()
         .filter_map(|part| parse_hex(part.e_tag.as_ref()?.value()))
@@ -222,6 +238,7 @@ pub(super) async fn complete_multipart_upload(
         to_hex(&Md5::checksum(md5s.as_flattened())),
         listed.len()
     );
+
     let (file, version, stored) = match assemble(call, &upload, &listed, &etag, &headers).await {
         // A client that lost the response repeats the request.
         Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
@@ -247,6 +264,7 @@ pub(super) async fn complete_multipart_upload(
         }
         result => result?,
     };
+
     let output = dto::CompleteMultipartUploadOutput {
         location: Some(call.location(&headers, &input.bucket, &input.key)),
         bucket: Some(input.bucket),

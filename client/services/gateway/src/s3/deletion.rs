@@ -19,7 +19,8 @@ const MAX_DELETIONS: usize = 1000;
 /// Number of deletions of one request that run concurrently, and so share a batch.
 const CONCURRENT_DELETIONS: usize = 128;
 
-/// Translates the conditions of a deletion into one that the store checks atomically.
+/// Evaluates the S3 conditions of a deletion, and returns a condition that the store checks
+/// atomically.
 async fn condition(
     call: &Call,
     version: &VersionRef,
@@ -30,6 +31,7 @@ async fn condition(
     if (etags, seconds, asked.size) == (None, None, None) {
         return Ok(Condition::None);
     }
+
     let failed = || {
         s3_error!(
             PreconditionFailed,
@@ -41,6 +43,7 @@ async fn condition(
             .then_some(Condition::Absent)
             .ok_or_else(failed);
     };
+
     let record = &object.record;
     let current = Validators {
         etag: &etag_of(object.attributes.as_ref(), record.file),
@@ -54,7 +57,7 @@ async fn condition(
         .ok_or_else(failed)
 }
 
-/// Deletes an object or a version. A missing one is no error.
+/// Deletes an object or a version. Succeeds if it does not exist.
 async fn delete(
     call: &Call,
     bucket: &str,
@@ -70,12 +73,14 @@ async fn delete(
         } else {
             required
         };
+
         let attempt = |bypass| {
             call.client()
                 .change_version(version.clone(), VersionChange::Delete { condition, bypass })
         };
         match attempt(false).await {
-            // Some clients always send the header, and only a real bypass belongs in the audit log.
+            // Bypass the lock only when needed: some clients always send the bypass header, and
+            // only a real bypass belongs in the audit log.
             Err(error)
                 if error.code() == ErrorCode::Locked && bypasses(call, &version.bucket, bypass) =>
             {
@@ -84,6 +89,7 @@ async fn delete(
             result => result.s3(),
         }
     };
+
     deleting.await.or_else(|error| {
         if *error.code() == S3ErrorCode::NoSuchKey {
             Ok(VersionOutcome::default())
@@ -109,6 +115,7 @@ pub(super) async fn delete_object(
         size: input.if_match_size,
         version_id: input.version_id,
     };
+
     let outcome = delete(
         call,
         &input.bucket,
@@ -134,6 +141,7 @@ pub(super) async fn delete_objects(
         bypass_governance_retention: bypass,
         ..
     } = request.input;
+
     if list.objects.len() > MAX_DELETIONS {
         return Err(s3_error!(
             MalformedXML,
@@ -141,6 +149,7 @@ pub(super) async fn delete_objects(
         ));
     }
     check_bucket(call, &bucket).await?;
+
     call.is_long.notify_one();
     let deletions = Vec::from_iter(
         list.objects
@@ -151,6 +160,7 @@ pub(super) async fn delete_objects(
         .buffered(CONCURRENT_DELETIONS)
         .collect()
         .await;
+
     let mut deleted = Vec::new();
     let mut errors = Vec::new();
     for (
@@ -176,6 +186,7 @@ pub(super) async fn delete_objects(
             }),
         }
     }
+
     reply(dto::DeleteObjectsOutput {
         deleted: Some(deleted),
         errors: Some(errors),

@@ -1,4 +1,5 @@
-//! Uploads by an HTML form with a signed policy. `s3s` would hold the whole file in memory, so it never sees a form.
+//! Handles uploads from an HTML form with a signed policy. Forms bypass `s3s`, which would hold the
+//! whole file in memory.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -23,7 +24,7 @@ use crate::error::IntoS3;
 use crate::presign::encode_component;
 use crate::{accepted, properties, xml};
 
-/// Limits on what precedes the file.
+/// Maximum size of the fields that precede the file, in bytes.
 const MAX_FIELD_BYTES: u64 = 64 << 10;
 const MAX_FIELDS: usize = 128;
 const FIELDS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
@@ -73,6 +74,8 @@ impl Fields {
         })
     }
 
+    /// Verifies the policy's V2 or V4 signature, and signs the request in with the signer's access
+    /// key.
     async fn sign_in(&self, call: &Call) -> S3Result {
         let policy = self.get("policy").ok_or_else(|| {
             s3_error!(AccessDenied, "a form needs a signed policy before its file")
@@ -85,6 +88,7 @@ impl Fields {
             .sessions
             .get(scoped.map_or_else(|| self.require("awsaccesskeyid"), |(key, _)| Ok(key))?)
             .await?;
+
         let region = &call.gateway.region;
         let is_valid = match scoped {
             None => crate::signature_v2::is_valid(
@@ -107,23 +111,27 @@ impl Fields {
                 ));
             }
         };
+
         if !is_valid {
             return Err(s3_error!(
                 SignatureDoesNotMatch,
                 "the signature of the policy is wrong"
             ));
         }
+
         let _ = call.session.set(session);
         call.sign_in(None).await
     }
 
-    /// Checks the fields against the policy, and returns the sizes that it allows.
+    /// Checks the fields against the policy, and returns the range of file sizes that the policy
+    /// allows.
     fn check_policy(&self) -> S3Result<RangeInclusive<u64>> {
         let policy = PostPolicy::from_base64(self.require("policy")?)
             .map_err(|why| s3_error!(InvalidPolicyDocument, "{why}"))?;
         if properties::millis(policy.expiration) <= wmall_runtime::clock::now_ms() {
             return Err(s3_error!(AccessDenied, "the policy has expired"));
         }
+
         let mut sizes = 0..=MAX_PUT_BYTES;
         let mut unchecked =
             Vec::from_iter(self.0.keys().filter(|name| !accepted::has(EXEMPT, name)));
@@ -157,6 +165,7 @@ impl Fields {
             }
             unchecked.retain(|name| *name != field);
         }
+
         unchecked.first().map_or(Ok(sizes), |name| {
             Err(s3_error!(
                 AccessDenied,
@@ -187,6 +196,7 @@ impl Fields {
                 }
             }
         }
+
         crate::guard::check_features(&headers)?;
         accepted::check("PutObject", &http::Uri::default(), &headers).map(|()| headers)
     }
@@ -217,12 +227,14 @@ impl Fields {
                     query.join("&")
                 )
             });
+
         set(&mut headers, "etag", etag);
         set(
             &mut headers,
             "location",
             redirect.as_deref().unwrap_or(location),
         );
+
         let mut response = Response::new(Body::empty());
         *response.status_mut() = match self.get("success_action_status") {
             _ if redirect.is_some() => StatusCode::SEE_OTHER,
@@ -240,6 +252,7 @@ impl Fields {
             }
             _ => StatusCode::NO_CONTENT,
         };
+
         *response.headers_mut() = headers;
         Ok(response)
     }
@@ -260,6 +273,7 @@ async fn read_fields<'r>(
         if name == "file" {
             return Ok((fields, field));
         }
+
         let value = String::from_utf8(field.bytes().await.map_err(malformed)?.into());
         let value =
             value.map_err(|_| s3_error!(InvalidArgument, "the field {name:?} is not UTF-8"))?;
@@ -280,7 +294,8 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
             "a form is posted to its bucket"
         ));
     }
-    // The parser buffers whatever it cannot parse yet.
+
+    // The parser buffers whatever it cannot parse yet, so limit its input until the file begins.
     let allowed = AtomicU64::new(MAX_FIELD_BYTES + READ_AHEAD_BYTES);
     let mut arrived = 0;
     let bounded = body.map(|frame| {
@@ -293,6 +308,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         multer::parse_boundary(header(&head.headers, "content-type").unwrap_or_default())
             .map_err(malformed)?;
     let mut form = multer::Multipart::new(bounded, boundary);
+
     // The caller is anonymous until the fields have arrived.
     let (mut fields, mut file) = {
         let (caller, _running) = call
@@ -310,6 +326,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
             .map_err(|_| s3_error!(RequestTimeout, "the fields of the form arrive too slowly"))??
     };
     allowed.store(u64::MAX, Relaxed);
+
     let file_name = file
         .file_name()
         .and_then(|path| path.rsplit(['/', '\\']).next())
@@ -320,16 +337,19 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         ("key".into(), key.clone()),
         ("bucket".into(), bucket.clone()),
     ]);
+
     fields.sign_in(call).await?;
     call.check_understood("PostObject", &head.uri, &head.headers)
         .await?;
     let sizes = fields.check_policy()?;
+
     let headers = fields.headers()?;
     let mut stored = attributes::from_request(&headers)?;
     let mut properties = write::admit_object(call, &to, &headers).await?;
     if let Some(tagging) = fields.get("tagging") {
         properties.tags = properties::tags(xml::read::<dto::Tagging>(tagging)?.tag_set, MAX_TAGS)?;
     }
+
     let options = write::options(&to, Default::default());
     let length = header(&head.headers, "content-length").and_then(|length| length.parse().ok());
     let mut intake = Intake::new(
@@ -339,6 +359,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         length.unwrap_or(MAX_PUT_BYTES),
     )
     .await?;
+
     while let Some(bytes) = file.chunk().await.map_err(malformed)? {
         if intake.received + bytes.len() as u64 > *sizes.end() {
             return Err(s3_error!(
@@ -349,6 +370,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
         }
         intake.write(&bytes).await?;
     }
+
     if intake.received < *sizes.start() {
         return Err(s3_error!(
             EntityTooSmall,
@@ -356,12 +378,14 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
             sizes.start()
         ));
     }
+
     intake.verify(&HeaderMap::new(), &mut stored).await?;
     let (summary, version) = intake
         .writer
         .finish_version(Purpose::Object, stored.clone(), properties)
         .await
         .s3()?;
+
     fields.respond(
         &call.location(&head.headers, &bucket, &key),
         &format!("\"{}\"", stored.etag),

@@ -12,9 +12,10 @@ use crate::memory::{Lease, Share};
 
 /// Bytes that one job hashes.
 const JOB_BYTES: usize = 512 << 10;
-/// A smaller part may keep a much larger receive buffer in memory, so it counts as this many bytes.
+/// Each part counts as at least this many bytes, because a small part may keep a much larger
+/// receive buffer in memory.
 const MIN_PART_BYTES: usize = 16 << 10;
-/// Covers the receive buffers of one running job and of the next.
+/// Memory for the receive buffers of the running job and of the next job.
 const MEMORY: u64 = 8 * JOB_BYTES as u64;
 
 pub(super) struct BodyHasher {
@@ -24,7 +25,8 @@ pub(super) struct BodyHasher {
     waiting: Vec<Bytes>,
     waiting_bytes: usize,
     received: usize,
-    /// Without spare memory, and at the start of a body, each part is hashed at once.
+    /// Memory for background hashing. It is `None` at the start of a body or when no memory is
+    /// spare, and each part is then hashed immediately.
     lease: Option<Lease>,
 }
 
@@ -63,6 +65,7 @@ impl BodyHasher {
         Ok(())
     }
 
+    /// Waits for the running job, and takes the digests and the parts that are not hashed yet.
     async fn take_work(&mut self) -> S3Result<(Digests, Vec<Bytes>)> {
         let digests = match self.job.take() {
             Some(job) => job.await,

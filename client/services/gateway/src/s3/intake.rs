@@ -1,7 +1,7 @@
 //! Writes a request body to the store, and reserves memory as the bytes arrive.
 //!
-//! An upload grows with spare memory. Without any, it waits once for enough to finish with, so that uploads with half-filled
-//! chunks cannot block each other.
+//! An upload's lease grows while memory is spare. When none is, the upload waits once for enough
+//! memory to finish, so that uploads with half-filled chunks cannot deadlock.
 
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -33,8 +33,9 @@ pub(super) struct Intake<'a> {
     caller: &'a Caller,
     hasher: BodyHasher,
     lease: Lease,
-    /// The memory with which this upload can finish, and whether the lease has it.
+    /// The memory with which this upload can finish.
     enough: u64,
+    /// Whether the lease is guaranteed to hold that much memory.
     is_assured: bool,
 }
 
@@ -51,6 +52,7 @@ impl<'a> Intake<'a> {
         let enough =
             ASSURED_BYTES.min(writer.memory_after(length.min(ASSURED_BYTES) as usize) as u64);
         let lease = caller.memory.take(0, RESUME_WAIT).await?;
+
         Ok(Self {
             writer,
             received: 0,
@@ -64,6 +66,7 @@ impl<'a> Intake<'a> {
 
     pub(super) async fn write(&mut self, bytes: &Bytes) -> S3Result {
         self.caller.pace(bytes.len()).await?;
+
         let needed = self.writer.memory_after(bytes.len()) as u64;
         if !self.lease.resize(if self.is_assured {
             needed.max(self.enough)
@@ -77,6 +80,7 @@ impl<'a> Intake<'a> {
                 self.is_assured = true;
             }
         }
+
         self.received += bytes.len() as u64;
         self.hasher.update(bytes, &self.caller.memory).await?;
         self.writer.write(bytes).await.s3()
@@ -117,12 +121,13 @@ pub(super) async fn receive<'a>(
             "one request can carry at most 5 GiB; use a multipart upload"
         ));
     }
+
     let mut intake = Intake::new(call, options, Digests::new(headers, algorithm)?, length).await?;
     let mut body = body.unwrap_or_else(|| s3s::Body::empty().into());
     while intake.received <= length
         && let Some(bytes) = body.next().await
     {
-        // The error types of `s3s` are private.
+        // The error types of `s3s` are private, so match on their messages.
         let bytes = bytes.map_err(|error| match error.to_string() {
             text if text.contains("Sha256Mismatch") => sha256_mismatch(),
             text if text.contains("SignatureMismatch") => {
@@ -132,6 +137,7 @@ pub(super) async fn receive<'a>(
         })?;
         intake.write(&bytes).await?;
     }
+
     if intake.received != length {
         return Err(s3_error!(
             IncompleteBody,

@@ -15,8 +15,9 @@ use crate::error::{IntoS3, not_configured, recode};
 use crate::properties::{self, DAY_MS, pool_of, storage_class};
 use crate::xml;
 
-/// The default minimum size of transitions that a request can ask for, and the `larger_than` that enforces it.
+/// The only default minimum size of transitions that a request can ask for.
 const DEFAULT_MINIMUM: &str = "all_storage_classes_128K";
+/// The `larger_than` value that enforces `DEFAULT_MINIMUM`.
 const BELOW_MINIMUM: u64 = (128 << 10) - 1;
 
 fn moves_any_size(rule: &LifecycleRule) -> bool {
@@ -50,6 +51,7 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
         prefix: filter.prefix,
         tags: filter.tag.map(|tag| vec![tag]),
     };
+
     if filter.and.is_some() && single != Default::default()
         || rule.prefix.is_some() && rule.filter.is_some()
     {
@@ -64,6 +66,7 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
             "the status must be Enabled or Disabled"
         ));
     }
+
     let all = filter.and.unwrap_or(single);
     let filter = RuleFilter {
         is_disabled: rule.status.as_str() == "Disabled",
@@ -81,6 +84,7 @@ fn parse_filter(rule: &dto::LifecycleRule) -> S3Result<(String, RuleFilter)> {
 
 fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>> {
     let (prefix, filter) = parse_filter(&rule)?;
+
     let mut rules = Vec::new();
     let mut add = |action, versions, days: Option<i32>, date: Option<dto::Timestamp>| {
         let from_ms = date.map(properties::millis);
@@ -100,6 +104,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
                 "delete markers and uploads cannot be selected by tags or size"
             ));
         }
+
         let objects = Selection {
             prefix: prefix.clone(),
             older_than_ms: count(days.unwrap_or(0))? * DAY_MS,
@@ -116,6 +121,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
         });
         Ok(())
     };
+
     let move_to = |class: Option<dto::TransitionStorageClass>| {
         pool_of(class.as_ref().map_or("", |class| class.as_str())).map(|pool| {
             Action::Move(Destination {
@@ -127,6 +133,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
     let noncurrent = |keep: Option<i32>| {
         count(keep.unwrap_or(0)).map(|keep| RuleVersions::Noncurrent { keep: keep as u32 })
     };
+
     let expiration = rule.expiration.unwrap_or_default();
     if expiration.expired_object_delete_marker == Some(true) {
         add(Action::PruneMarkers, RuleVersions::Current, Some(0), None)?;
@@ -139,6 +146,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
             expiration.date,
         )?;
     }
+
     for step in rule.transitions.unwrap_or_default() {
         add(
             move_to(step.storage_class)?,
@@ -155,6 +163,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
             None,
         )?;
     }
+
     if let Some(end) = rule.noncurrent_version_expiration {
         add(
             Action::Expire,
@@ -171,6 +180,7 @@ fn parse_rule(id: &str, rule: dto::LifecycleRule) -> S3Result<Vec<LifecycleRule>
             None,
         )?;
     }
+
     if rules.is_empty() {
         Err(s3_error!(InvalidRequest, "the rule {id:?} has no action"))
     } else {
@@ -193,6 +203,7 @@ fn render_filter(
             .chain(&filter.smaller_than)
             .count();
     let prefix = Some(objects.prefix.clone()).filter(|prefix| !prefix.is_empty() || others == 0);
+
     if others + usize::from(prefix.is_some()) == 1 {
         return dto::LifecycleRuleFilter {
             and: None,
@@ -202,6 +213,7 @@ fn render_filter(
             tag: tags.pop(),
         };
     }
+
     let and = dto::LifecycleRuleAndOperator {
         object_size_greater_than,
         object_size_less_than,
@@ -214,7 +226,7 @@ fn render_filter(
     }
 }
 
-/// Joins the rules that have one id. An age is rounded up to days.
+/// Renders the store's rules that share an id as one S3 rule. Ages are rounded up to days.
 fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
     let first = actions
         .iter()
@@ -238,6 +250,7 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
         noncurrent_version_transitions: None,
         transitions: None,
     };
+
     for one in actions {
         let date = one.filter.from_ms.map(|ms| time(ms.min(KEPT_MS)).into());
         let days = date.is_none().then(|| {
@@ -251,6 +264,7 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
             .destination()
             .map(|to| storage_class(Some(&to.pool)).into());
         let kept = |keep: u32| (keep > 0).then_some(keep as i32);
+
         match (&one.action, one.filter.versions) {
             (Action::Move(_), RuleVersions::Noncurrent { keep }) => rule
                 .noncurrent_version_transitions
@@ -294,10 +308,12 @@ fn render_rule(actions: &[LifecycleRule]) -> dto::LifecycleRule {
             }
         }
     }
+
     rule
 }
 
-/// Returns a rule as it was `written`, unless its actions have changed since.
+/// Returns the rule from `written`, the client's own document, if it still matches `actions`.
+/// Otherwise renders the rule from `actions`.
 fn show_rule(actions: &[LifecycleRule], written: &[dto::LifecycleRule]) -> dto::LifecycleRule {
     let id = &actions[0].id;
     let is_current = |rule: &&dto::LifecycleRule| {
@@ -311,8 +327,9 @@ fn show_rule(actions: &[LifecycleRule], written: &[dto::LifecycleRule]) -> dto::
         .unwrap_or_else(|| render_rule(actions))
 }
 
-/// Returns the `stored` rule if a client has only sent it back. S3 cannot express all of a rule
-/// from the command line, and clients add one rule by writing all of them.
+/// Returns the `stored` rule if the client has sent it back unchanged, and otherwise `sent`. S3
+/// cannot express every detail of a rule made on the command line, and an S3 client adds one rule
+/// by writing back all of them.
 fn unless_unchanged(sent: Vec<LifecycleRule>, stored: &[LifecycleRule]) -> Vec<LifecycleRule> {
     let mut by_id = stored.chunk_by(|a, b| a.id == b.id);
     let is_same = |actions: &&[LifecycleRule]| {
@@ -378,6 +395,7 @@ pub(super) async fn put_bucket_lifecycle_configuration(
             rule.filter.larger_than = Some(BELOW_MINIMUM);
         }
     }
+
     let transition_default_minimum_object_size = default_minimum(&rules);
     let stored = configure::<()>(call, &input.bucket, Setting::Lifecycle(rules)).await;
     // Apart from the bucket, only a pool can be missing.
@@ -389,7 +407,8 @@ pub(super) async fn put_bucket_lifecycle_configuration(
         )
     })?;
 
-    // Without the text, as below feature level 8, the rules read back in an equivalent form.
+    // Storing the text is optional, and fails below feature level 8. The rules are then read back
+    // in an equivalent form.
     let text = Setting::LifecycleText(Some(xml::write(|out| written.serialize(out))?));
     let _ = configure::<()>(call, &input.bucket, text).await;
     reply(dto::PutBucketLifecycleConfigurationOutput {
@@ -409,6 +428,7 @@ pub(super) async fn get_bucket_lifecycle_configuration(
     if rules.is_empty() {
         return Err(not_configured("NoSuchLifecycleConfiguration"));
     }
+
     let minimum = default_minimum(&rules);
     for rule in rules.iter_mut().filter(|rule| {
         minimum.is_some() && rule.destination().is_some() && rule.filter.smaller_than.is_none()

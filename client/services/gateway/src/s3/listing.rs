@@ -34,7 +34,7 @@ struct Page {
     /// The XML of a listing with history. Clients rely on the order of its versions and markers.
     history: String,
     prefixes: Vec<dto::CommonPrefix>,
-    /// The last name, not encoded, if more follow.
+    /// The last name on the page, not URL-encoded, if more pages follow.
     next: Option<String>,
     next_version: Option<String>,
 }
@@ -60,7 +60,7 @@ fn objects(versions: Vec<dto::ObjectVersion>) -> Vec<dto::Object> {
     versions.into_iter().map(object).collect()
 }
 
-/// Returns the longest start of a marker that is a valid name. Clients send any text.
+/// Truncates a marker to a valid object name, because clients may send any text.
 fn cursor(marker: &str) -> Option<ObjectName> {
     ObjectName::new(
         marker[..marker.floor_char_boundary(1024)]
@@ -84,6 +84,7 @@ impl Listing {
                 "the maximum must not be negative, and the only encoding type is url"
             ));
         }
+
         Ok(Self {
             prefix: prefix.unwrap_or_default(),
             delimiter: delimiter.unwrap_or_default(),
@@ -119,12 +120,14 @@ impl Listing {
         };
         let (mut entries, more) = call.client().versions(listing).await.s3()?;
         entries.truncate(self.limit as usize);
+
         let last = entries.last().filter(|_| more);
         let mut page = Page {
             next: last.map(|last| last.name.to_string()),
             next_version: last.map(|last| last.version.to_string()),
             ..Page::default()
         };
+
         for VersionEntry {
             name,
             version,
@@ -138,6 +141,7 @@ impl Listing {
             let version_id = Some(version.to_string());
             let is_latest = Some(is_latest);
             let owner = self.owner.clone();
+
             match kind {
                 VersionKind::Prefix => page.prefixes.push(dto::CommonPrefix { prefix: key }),
                 VersionKind::DeleteMarker { modified_ms } => {
@@ -175,6 +179,7 @@ impl Listing {
                 }
             }
         }
+
         Ok(page)
     }
 }
@@ -194,8 +199,10 @@ pub(super) async fn list_objects(
         owner: call.owner(),
         ..listing
     };
+
     let marker = input.marker.unwrap_or_default();
     let page = listing.page(call, &input.bucket, &marker).await?;
+
     Ok(S3Response::new(dto::ListObjectsOutput {
         name: Some(input.bucket),
         // This version of the listing does not encode the prefix, and clients do not decode it.
@@ -227,6 +234,7 @@ pub(super) async fn list_objects_v2(
         owner: call.owner().filter(|_| input.fetch_owner == Some(true)),
         ..listing
     };
+
     let token = input
         .continuation_token
         .as_deref()
@@ -237,6 +245,7 @@ pub(super) async fn list_objects_v2(
     let page = listing
         .page(call, &input.bucket, &marker.unwrap_or_default())
         .await?;
+
     Ok(S3Response::new(dto::ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: Some(listing.show(&listing.prefix)),
@@ -311,6 +320,7 @@ pub(super) async fn list_multipart_uploads(
         input.max_uploads,
         input.encoding_type.as_ref(),
     )?;
+
     let id = input
         .upload_id_marker
         .as_ref()
@@ -321,6 +331,7 @@ pub(super) async fn list_multipart_uploads(
         .as_deref()
         .and_then(cursor)
         .map(|name| Multipart { name, id });
+
     let (mut found, more) = call
         .client()
         .multiparts(bucket_name(&input.bucket)?, listing.prefix.clone(), after)
@@ -328,6 +339,7 @@ pub(super) async fn list_multipart_uploads(
         .s3()?;
     let more = more || found.len() > listing.limit as usize;
     found.truncate(listing.limit as usize);
+
     let mut uploads = Vec::new();
     let mut prefixes = Vec::new();
     for Multipart { name, id } in &found {
@@ -346,6 +358,7 @@ pub(super) async fn list_multipart_uploads(
         }
     }
     prefixes.dedup();
+
     Ok(S3Response::new(dto::ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         prefix: Some(listing.show(&listing.prefix)),

@@ -30,6 +30,7 @@ pub(crate) const MAX_XML_BYTES: u64 = 2 << 20;
 /// Memory for one page of a listing, in bytes.
 pub(crate) const LISTING_BYTES: u64 = 2 << 20;
 
+/// Looks up the secret of an access key for `s3s`.
 pub(crate) struct Keys(pub(crate) Arc<Gateway>);
 
 #[async_trait::async_trait]
@@ -41,8 +42,9 @@ impl S3Auth for Keys {
 
 pub(crate) struct Operations;
 
-/// Implements each operation by the function of the same name in a module, and lists their names in `SUPPORTED`.
-/// Those after `empty` read a feature that the gateway lacks, and return an empty configuration.
+/// Implements each operation by calling the function of the same name in a module, and lists the
+/// operations in `SUPPORTED`. The operations after `empty:` read a feature that the gateway lacks,
+/// and return an empty configuration.
 macro_rules! operations {
     (
         $($name:literal: $module:ident::$function:ident($input:ident) -> $output:ident;)*
@@ -143,6 +145,7 @@ impl S3Access for Operations {
         let call = Call::of(context.extensions_mut())?;
         let operation = context.s3_op().name();
         call.sign_in(context.credentials()).await?;
+
         let bucket = context.s3_path().get_bucket_name().unwrap_or_default();
         if call.session.get().is_none()
             && !operation.starts_with("List")
@@ -156,6 +159,7 @@ impl S3Access for Operations {
                 "anonymous callers can only download and list what is public"
             ));
         }
+
         if let Some(code) = settings::absent(operation) {
             return reply::check_bucket(&call, bucket)
                 .await
@@ -167,8 +171,10 @@ impl S3Access for Operations {
                 "this gateway does not support {operation}"
             ));
         }
+
         call.check_understood(operation, context.uri(), context.headers())
             .await?;
+
         if operation.starts_with("List") {
             call.reserve(LISTING_BYTES).await?;
         } else if matches!(
@@ -188,6 +194,7 @@ impl S3Access for Operations {
             }
             call.reserve(4 * length.unwrap_or(MAX_XML_BYTES)).await?;
         }
+
         Ok(())
     }
 }

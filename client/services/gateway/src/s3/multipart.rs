@@ -55,6 +55,7 @@ impl Upload {
         })
     }
 
+    /// Returns the upload's attributes, one page of its parts, and whether more parts follow.
     pub(super) async fn parts(
         &self,
         call: &Call,
@@ -90,6 +91,7 @@ impl Upload {
                 "the part number must be between 1 and {MAX_PART_NUMBER}"
             )
         })?;
+
         write::admit(call, &self.to, None).await?;
         Ok((
             Purpose::Part(self.id, number),
@@ -113,12 +115,14 @@ pub(super) async fn create_multipart_upload(
     let to = place(&input.bucket, &input.key)?;
     let mut stored = attributes::from_request(&headers)?;
     write::admit_object(call, &to, &headers).await?;
-    // The completion reads the tags and the lock from these.
+
+    // `CompleteMultipartUpload` reads the tags and the lock from these stored headers.
     stored.headers.extend(
         properties::HEADERS
             .into_iter()
             .filter_map(|name| Some((name.into(), headers.get(name)?.as_bytes().into()))),
     );
+
     let mut output = dto::CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
         key: Some(input.key),
@@ -139,6 +143,7 @@ pub(super) async fn create_multipart_upload(
                 "the checksum type {kind:?} is not available for {algorithm}"
             ));
         }
+
         stored.headers.extend([
             (ALGORITHM.into(), algorithm.into()),
             (KIND.into(), kind.into()),
@@ -146,6 +151,7 @@ pub(super) async fn create_multipart_upload(
         output.checksum_algorithm = input.checksum_algorithm;
         output.checksum_type = Some(kind.to_string().into());
     }
+
     output.upload_id = Some(
         call.client()
             .begin_multipart(to.0, to.1, stored)
@@ -168,6 +174,7 @@ pub(super) async fn upload_part(
     } = request;
     let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
     let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
+
     let options = write::options(&upload.to, Condition::None);
     let mut stored = Attributes::default();
     let received = intake::receive(
@@ -178,12 +185,14 @@ pub(super) async fn upload_part(
         &mut stored,
     )
     .await?;
+
     let file = received
         .writer
         .finish(purpose, stored.clone())
         .await
         .s3()?
         .id;
+
     Ok(S3Response::with_headers(
         dto::UploadPartOutput {
             e_tag: Some(ETag::Strong(stored.etag.clone())),
@@ -201,6 +210,7 @@ pub(super) async fn upload_part_copy(
     let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
     let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
     let (_, source) = write::source(call, &input.copy_source, &headers).await?;
+
     let size = source.record.size;
     let range = match input.copy_source_range.as_deref().map(parse_range) {
         None => 0..size,
@@ -218,6 +228,7 @@ pub(super) async fn upload_part_copy(
     if range.end - range.start > MAX_PUT_BYTES {
         return Err(s3_error!(EntityTooLarge, "a part can have at most 5 GiB"));
     }
+
     write::begin_copy(call, &[source.source()]).await?;
     let none = http::HeaderMap::new();
     let mut writer = call
@@ -226,11 +237,13 @@ pub(super) async fn upload_part_copy(
         .await
         .s3()?;
     let mut digests = Digests::new(&none, algorithm)?;
+
     let mut parts = call.stream(source.source(), range, Budget::Reserved)?;
     while let Some(bytes) = parts.next().await.transpose()? {
         digests.update(&bytes);
         writer.write(&bytes).await.s3()?;
     }
+
     let (md5, sum) = digests.finish(&none)?;
     let mut stored = Attributes {
         etag: to_hex(&md5),
@@ -238,6 +251,7 @@ pub(super) async fn upload_part_copy(
     };
     attributes::add_checksum(&mut stored, sum.clone());
     writer.finish(purpose, stored).await.s3()?;
+
     let result = dto::CopyPartResult {
         e_tag: Some(ETag::Strong(to_hex(&md5))),
         last_modified: Some(time(wmall_runtime::clock::now_ms()).into()),
@@ -279,6 +293,7 @@ pub(super) async fn list_parts(
     let (_, parts, more) = Upload::of(&input.bucket, &input.key, &input.upload_id)?
         .parts(call, after as u32, limit as u32)
         .await?;
+
     let entry = |part: &Part| {
         let entry = dto::Part {
             part_number: Some(part.number as i32),

@@ -26,6 +26,7 @@ pub(super) async fn put_object(
     let mut stored = attributes::from_request(&headers)?;
     let properties = write::admit_object(call, &to, &headers).await?;
     let options = write::options(&to, write::condition(call, &to, &headers).await?);
+
     let received = intake::receive(
         call,
         options,
@@ -34,11 +35,13 @@ pub(super) async fn put_object(
         &mut stored,
     )
     .await?;
+
     let written = received
         .writer
         .finish_version(Purpose::Object, stored.clone(), properties)
         .await
         .s3()?;
+
     let headers = write::headers(written.0.id, &written.1, &stored);
     Ok(S3Response::with_headers(
         dto::PutObjectOutput {
@@ -57,6 +60,7 @@ pub(super) async fn copy_object(
     let to = place(&input.bucket, &input.key)?;
     let mut properties = write::admit_object(call, &to, &headers).await?;
     let (from, source) = write::source(call, &input.copy_source, &headers).await?;
+
     let file = source.source();
     let etag = etag_of(source.attributes.as_ref(), source.record.file);
     let old = source.attributes.unwrap_or_default();
@@ -78,6 +82,7 @@ pub(super) async fn copy_object(
             ));
         }
     };
+
     match input
         .tagging_directive
         .as_ref()
@@ -93,6 +98,7 @@ pub(super) async fn copy_object(
         }
     }
     properties.parts = source.info.properties.parts;
+
     // Keep the chunk size, so that the copy has the same CID.
     let options = PutOptions {
         chunk_size: Some(source.manifest.chunk_size()),
@@ -104,6 +110,7 @@ pub(super) async fn copy_object(
     };
     let (file, version) =
         write::concatenate(call, options, &[file], Purpose::Object, &stored, properties).await?;
+
     let result = dto::CopyObjectResult {
         e_tag: Some(ETag::Strong(etag)),
         last_modified: Some(time(wmall_runtime::clock::now_ms()).into()),

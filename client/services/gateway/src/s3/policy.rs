@@ -10,7 +10,8 @@ use wmall_proto::sharing::{MAX_RIGHTS, Permission, Right};
 const MAX_BYTES: usize = 20 << 10;
 const ARN: &str = "arn:aws:s3:::";
 
-/// Returns the action of a permission, followed by the actions that the permission includes.
+/// Returns the main S3 action of a permission, followed by the other actions that the permission
+/// includes.
 fn actions(permission: Permission) -> &'static [&'static str] {
     match permission {
         Permission::Read => &[
@@ -99,7 +100,7 @@ fn strings(value: &Value) -> Result<Vec<&str>, String> {
         .collect()
 }
 
-/// A prefix, and whether it is a whole name.
+/// A prefix, and whether a name must equal it exactly.
 type Names = (String, bool);
 
 fn names(pattern: &str) -> Result<Names, String> {
@@ -113,6 +114,7 @@ fn names(pattern: &str) -> Result<Names, String> {
 }
 
 impl Statement {
+    /// Returns the users that the principal names. `None` stands for anyone.
     fn users(&self) -> Result<Vec<Option<NodeName>>, String> {
         let given = self
             .principal
@@ -162,7 +164,7 @@ impl Statement {
         Ok(all)
     }
 
-    /// Returns the names that the statement lets a permission cover.
+    /// Returns the name patterns for which the statement would grant `permission`.
     fn covers(&self, bucket: &str, permission: Permission) -> Result<Vec<Names>, String> {
         let mut has_bucket = false;
         let mut objects = Vec::new();
@@ -184,6 +186,7 @@ impl Statement {
                 }
             }
         }
+
         let conditions = Vec::from_iter(self.condition.iter().flat_map(|(test, keys)| {
             keys.iter()
                 .map(move |(key, values)| (test.as_str(), key.as_str(), values))
@@ -212,13 +215,17 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
     }
     let policy: Policy = serde_json::from_str(text.trim_start_matches('\u{feff}'))
         .map_err(|error| error.to_string())?;
+
     let mut granted = BTreeMap::<(Option<NodeName>, Names), BTreeSet<Permission>>::new();
+    // Secondary actions are collected apart, because each is valid only together with its
+    // permission's main action.
     let mut included = BTreeMap::new();
     for statement in list(&policy.statement) {
         let statement = Statement::deserialize(statement).map_err(|error| error.to_string())?;
         if statement.effect != "Allow" {
             return Err("rights only add to scopes, so the effect must be Allow".into());
         }
+
         let users = BTreeSet::from_iter(statement.users()?);
         for action in statement.actions()? {
             let is = |name: &&str| {
@@ -229,6 +236,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             if BASIC.iter().any(is) {
                 continue;
             }
+
             let permission = Permission::EVERY
                 .iter()
                 .copied()
@@ -239,6 +247,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             } else {
                 &mut included
             };
+
             for names in statement.covers(bucket, permission)? {
                 users.iter().for_each(|user| {
                     _ = target
@@ -254,6 +263,7 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             }
         }
     }
+
     for (key, permissions) in &included {
         if let Some(alone) = permissions
             .iter()
@@ -267,11 +277,13 @@ pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
             ));
         }
     }
+
     if granted.is_empty() {
         return Err(format!(
             "no action applies to its resources; listings need {ARN}{bucket}, and objects {ARN}{bucket}/PREFIX*"
         ));
     }
+
     Ok(granted
         .into_iter()
         .map(|((user, (prefix, is_exact)), permissions)| Right {
@@ -291,7 +303,7 @@ pub(super) fn render(bucket: &str, rights: &[Right]) -> String {
             .user
             .as_ref()
             .map_or("*".into(), |user| format!("arn:aws:iam:::user/{user}"));
-        // These are Amazon's escapes.
+        // Amazon S3 escapes literal wildcards as `${*}` and `${?}`.
         let escape = |c| {
             if matches!(c, '*' | '?') {
                 format!("${{{c}}}")
@@ -301,6 +313,7 @@ pub(super) fn render(bucket: &str, rights: &[Right]) -> String {
         };
         let pattern = String::from_iter(right.prefix.chars().map(escape))
             + if right.is_exact { "" } else { "*" };
+
         for lists in [false, true] {
             let permissions = right
                 .permissions
@@ -323,6 +336,7 @@ pub(super) fn render(bucket: &str, rights: &[Right]) -> String {
             statements.extend((!allowed.is_empty()).then_some(statement));
         }
     }
+
     json!({"Version": "2012-10-17", "Statement": statements}).to_string()
 }
 
@@ -343,6 +357,7 @@ mod tests {
             right("a", "", true),
             right("a", "门店/\"", false),
         ];
+
         assert_eq!(parse("b", &render("b", &rights)).unwrap(), rights);
     }
 
@@ -372,6 +387,7 @@ mod tests {
             statement[field] = value;
             parse("b", &json!({"Statement": statement}).to_string())
         };
+
         with("Sid", json!("public")).unwrap();
         for (field, value) in [
             ("Effect", json!("Deny")),

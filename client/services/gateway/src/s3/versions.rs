@@ -17,7 +17,8 @@ use crate::error::{IntoS3, custom, for_version, not_configured, recode};
 use crate::parts;
 use crate::properties::{self, DAY_MS, mode_name, parse_mode};
 
-/// 365¼ days and a millisecond. No whole number of days equals it, so a period is read back in the unit in which it was given.
+/// A year of 365¼ days, plus one millisecond. The extra millisecond distinguishes a period in years
+/// from a period in days, so that each is read back in its original unit.
 const YEAR_MS: u64 = 31_557_600_001;
 const MAX_YEARS: u64 = 100;
 
@@ -53,6 +54,7 @@ pub(super) async fn put_bucket_versioning(
             "this gateway does not support MFA delete; use Object Lock"
         ));
     }
+
     let versioning = match wanted.status.as_ref().map(|status| status.as_str()) {
         Some("Enabled") => Versioning::Enabled,
         Some("Suspended") => Versioning::Suspended,
@@ -63,6 +65,7 @@ pub(super) async fn put_bucket_versioning(
             ));
         }
     };
+
     set_versioning(call, &request.input.bucket, versioning).await
 }
 
@@ -103,6 +106,7 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
             ));
         }
     };
+
     let period_ms = u64::try_from(count).unwrap_or(0).saturating_mul(unit_ms);
     if !(1..=MAX_YEARS * YEAR_MS).contains(&period_ms) {
         return Err(custom(
@@ -111,6 +115,7 @@ fn default_retention(given: dto::DefaultRetention) -> S3Result<DefaultRetention>
             format!("the period must be between a day and {MAX_YEARS} years"),
         ));
     }
+
     Ok(DefaultRetention {
         mode: mode(given.mode)?,
         period_ms,
@@ -128,6 +133,7 @@ pub(super) async fn put_object_lock_configuration(
     {
         return Err(s3_error!(MalformedXML, "ObjectLockEnabled must be Enabled"));
     }
+
     let default = wanted
         .rule
         .and_then(|rule| rule.default_retention)
@@ -148,6 +154,7 @@ pub(super) async fn get_object_lock_configuration(
     else {
         return Err(not_configured("ObjectLockConfigurationNotFoundError"));
     };
+
     let rule = default.map(|DefaultRetention { mode, period_ms }| {
         let years = period_ms
             .is_multiple_of(YEAR_MS)
@@ -161,6 +168,7 @@ pub(super) async fn get_object_lock_configuration(
             }),
         }
     });
+
     let configuration = dto::ObjectLockConfiguration {
         object_lock_enabled: Some(dto::ObjectLockEnabled::from_static("Enabled")),
         rule,
@@ -177,11 +185,14 @@ async fn change<T: Default>(call: &Call, version: VersionRef, change: VersionCha
         .await
         .s3()
         .map_err(|error| for_version(error, &version))?;
+
     let mut response = reply(T::default())?;
     properties::add_version(&mut response.headers, outcome.id, None);
     Ok(response)
 }
 
+/// Returns the lock of a version. Fails if the version has no lock and the bucket has no Object
+/// Lock configuration.
 async fn lock(call: &Call, version: VersionRef) -> S3Result<ObjectLock> {
     let lock = call.version(&version, false).await?.1.properties.lock;
     if lock == ObjectLock::default() {
@@ -214,6 +225,7 @@ pub(super) async fn put_object_retention(
             until_ms: properties::millis(until),
         }),
     };
+
     check_locking(call, &version.bucket).await?;
     let bypass = bypasses(
         call,
@@ -318,9 +330,11 @@ pub(super) async fn get_object_attributes(
             .any(|given| given.trim() == name)
     };
     let (object, info) = call.version(&target!(input), wants("ObjectParts")).await?;
+
     let etag = etag_of(object.attributes.as_ref(), object.record.file);
     let stored = object.attributes.unwrap_or_default();
     let sum = attributes::checksum(&stored);
+
     let all = parts::decode(&info.properties.parts, object.record.size);
     let count = all.len() as i32;
     let after = input.part_number_marker.unwrap_or(0).clamp(0, count);
@@ -350,10 +364,12 @@ pub(super) async fn get_object_attributes(
         parts: Some(listed.collect()),
         total_parts_count: Some(count),
     });
+
     let checksum = dto::Checksum {
         checksum_type: attributes::get(&stored, KIND).map(Into::into),
         ..Default::default()
     };
+
     reply(dto::GetObjectAttributesOutput {
         checksum: (wants("Checksum") && sum.is_some()).then(|| with_checksum!(sum, checksum)),
         e_tag: wants("ETag").then_some(ETag::Strong(etag)),

@@ -60,6 +60,7 @@ pub(super) async fn admit(call: &Call, (bucket, name): &Place, acl: Option<&str>
             "this request requires the scope {bucket}:write, or a right to write this name"
         ));
     }
+
     let Some(acl) = acl.filter(|acl| *acl != "bucket-owner-full-control") else {
         return Ok(());
     };
@@ -86,7 +87,7 @@ pub(super) async fn admit(call: &Call, (bucket, name): &Place, acl: Option<&str>
     }
 }
 
-/// Like [`admit`], and returns the tags and the lock of the new object.
+/// Like [`admit`], but also checks and returns the tags and the lock of the new object.
 pub(super) async fn admit_object(
     call: &Call,
     to: &Place,
@@ -94,6 +95,7 @@ pub(super) async fn admit_object(
 ) -> S3Result<Properties> {
     admit(call, to, header(headers, "x-amz-acl")).await?;
     let properties = properties::from_request(headers)?;
+
     if properties.lock != ObjectLock::default() {
         check_locking(call, &to.0).await?;
         if !call.has_scope(&to.0, Access::Write) {
@@ -114,6 +116,7 @@ pub(super) async fn admit_object(
             ));
         }
     }
+
     Ok(properties)
 }
 
@@ -127,7 +130,8 @@ pub(super) async fn check_locking(call: &Call, bucket: &BucketName) -> S3Result 
     }
 }
 
-/// Returns whether a request asks to bypass governance, and may.
+/// Returns whether a request asks to bypass governance retention, and the caller has the scope to
+/// do so.
 pub(super) fn bypasses(call: &Call, bucket: &BucketName, asked: Option<bool>) -> bool {
     asked == Some(true) && call.has_scope(bucket, Access::Admin)
 }
@@ -143,7 +147,7 @@ pub(super) fn headers(file: FileId, version: &VersionOutcome, stored: &Attribute
     headers
 }
 
-/// Reserves the memory for copying from `files`, which may take long.
+/// Reserves the memory for copying from `files`, and marks the request as a long operation.
 pub(super) async fn begin_copy(call: &Call, files: &[SourceFile]) -> S3Result {
     let size: u64 = files.iter().map(|source| source.file.size()).sum();
     let chunk = files
@@ -176,6 +180,7 @@ pub(super) async fn condition(
                 }
                 found => found.s3()?,
             };
+
             let etag = etag_of(object.attributes.as_ref(), object.record.file);
             let current = Validators {
                 etag: &etag,
@@ -215,8 +220,10 @@ pub(super) async fn source(
             "the source of a copy must be BUCKET/KEY"
         ));
     };
+
     let from = version_ref(bucket, key, version_id.as_deref())?;
     let object = call.object(&from, true).await?;
+
     let validators = Validators {
         etag: &etag_of(object.attributes.as_ref(), object.record.file),
         modified_ms: object.record.modified_ms,
@@ -230,7 +237,8 @@ pub(super) async fn source(
     }
 }
 
-/// Commits the concatenation of stored files, and moves only the bytes whose chunks cannot be shared.
+/// Commits the concatenation of stored files. Reuses their chunks where possible, and copies only
+/// the remaining bytes.
 pub(super) async fn concatenate(
     call: &Call,
     options: PutOptions,
@@ -240,6 +248,7 @@ pub(super) async fn concatenate(
     properties: Properties,
 ) -> S3Result<(FileId, VersionOutcome)> {
     begin_copy(call, files).await?;
+
     let mut may_share = files.iter().all(|source| source.keys.is_none());
     loop {
         let mut writer = call.client().writer(options.clone()).await.s3()?;
@@ -252,17 +261,20 @@ pub(super) async fn concatenate(
             } else {
                 0
             };
+
             let mut parts =
                 call.stream(source.clone(), shared..source.file.size(), Budget::Reserved)?;
             while let Some(bytes) = parts.next().await {
                 writer.write(&bytes?).await.s3()?;
             }
         }
+
         match writer
             .finish_version(purpose, stored.clone(), properties.clone())
             .await
         {
-            // A shared chunk has too few pieces left for a commit, but may still be readable.
+            // A shared chunk has too few pieces left for a commit, but may still be readable. Retry
+            // by copying all bytes.
             Err(error) if may_share && error.code() == ErrorCode::UploadFenced => may_share = false,
             result => return result.map(|(summary, version)| (summary.id, version)).s3(),
         }

@@ -3,7 +3,8 @@
 use super::*;
 use crate::object::Object;
 
-/// The versions that were written at the milliseconds of the set bits. Every third is a marker.
+/// Builds a history with one version for each set bit, where bit 0 is millisecond 1. The versions
+/// at multiples of 3 ms are delete markers.
 fn history(bits: u32) -> Vec<Version> {
     let version = |ms: u64| Version {
         origin: ms * 1000,
@@ -17,6 +18,7 @@ fn history(bits: u32) -> Vec<Version> {
         }),
         ..Version::default()
     };
+
     (1..=6)
         .rev()
         .filter(|ms| bits & (1 << (ms - 1)) != 0)
@@ -95,8 +97,9 @@ fn delete_alone_follows_the_source_and_keeps_all_versions() {
         deletes_versions: false,
         ..rules(true, true, 0)
     };
+
     for (originals, copies) in all_pairs() {
-        // Removing a marker can uncover a surplus version, which the second pass covers.
+        // Removing a delete marker can expose a surplus version, which the second pass hides.
         let first = after_pass(&rules, &originals, copies.clone());
         let second = after_pass(&rules, &originals, first);
 
