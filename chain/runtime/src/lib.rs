@@ -15,6 +15,8 @@
 
 mod framework;
 pub mod modules;
+#[doc(hidden)]
+pub mod queries;
 mod statement;
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::*;
+use crate::tests::fixtures::consortium::*;
 
 /// Returns `None` from the enclosing function, which rejects the operation, unless the condition holds.
 macro_rules! need {
@@ -487,7 +487,7 @@ impl Model {
                 let member = *self.shop(merchant).links.get(&who)?;
                 let found = self.holder(merchant, member);
                 need!(found.wallet == Some(who));
-                found.balance = found.balance + units;
+                found.balance += units;
                 found.forwarded = (found.forwarded - units).max(0);
                 self.add(who, merchant, -units)
             }

@@ -2,7 +2,7 @@
 
 use wmall_ledger::Runtime;
 
-use super::*;
+use crate::tests::fixtures::consortium::*;
 
 /// Sets one parameter in the state of a running consortium, and checks that it has that effect.
 fn check(name: &str, value: u64) {

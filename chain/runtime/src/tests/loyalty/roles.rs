@@ -2,7 +2,7 @@
 
 use wmall_ledger::{Fault, PERMITS};
 
-use super::*;
+use crate::tests::fixtures::consortium::*;
 
 #[test]
 fn every_action_succeeds_for_exactly_its_roles() {

@@ -1,7 +1,7 @@
 //! Checks the rules of the points protocol against figures that are worked out by hand.
 
-use super::*;
 use crate::points::MAX_ENTRIES;
+use crate::tests::fixtures::consortium::*;
 
 #[test]
 fn a_reversal_that_finds_too_few_points_leaves_a_debt() {

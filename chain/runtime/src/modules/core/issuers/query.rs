@@ -20,7 +20,7 @@ pub struct AssetInfo {
     pub terms: Option<AssetTerms>,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "IssuersQuery")]
 pub(crate) enum Query {

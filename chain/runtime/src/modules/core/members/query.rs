@@ -10,7 +10,7 @@ use crate::framework::positions::all::of_account;
 use crate::modules::prelude::*;
 use crate::wmall::HANDED_OVER;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "MembersQuery")]
 pub(crate) enum Query {

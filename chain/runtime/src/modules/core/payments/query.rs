@@ -19,7 +19,7 @@ pub struct OpenHold {
     pub terms: HoldTerms,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "PaymentsQuery")]
 pub(crate) enum Query {

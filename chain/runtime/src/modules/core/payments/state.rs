@@ -13,7 +13,7 @@ pub(crate) const REFERENCE_RULE: &str =
     "a reference has 1 to 128 bytes, without control characters";
 
 /// The first use of a reference.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Referenced {
     /// See [`Act::content`](super::Act::content).
     #[serde(with = "Hexadecimal")]

@@ -6,7 +6,7 @@ use wmall_ledger::json::HexadecimalList;
 use super::state::{PROTECTIONS, Protection};
 use crate::modules::prelude::*;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "RecoveryQuery")]
 pub(crate) enum Query {

@@ -41,7 +41,7 @@ pub struct Overview {
     pub treasury_wmall: u64,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "EquityQuery")]
 pub(crate) enum Query {

@@ -54,7 +54,7 @@ pub struct VotingPower {
     pub weight: u64,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "GovQuery")]
 pub(crate) enum Query {

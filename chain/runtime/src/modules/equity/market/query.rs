@@ -48,7 +48,7 @@ pub struct TreasuryQuote {
     pub left_today: u64,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "MarketQuery")]
 pub(crate) enum Query {

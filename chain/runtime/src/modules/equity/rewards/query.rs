@@ -20,7 +20,7 @@ pub struct Overview {
     pub reported: Vec<AccountId>,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "RewardsQuery")]
 pub(crate) enum Query {

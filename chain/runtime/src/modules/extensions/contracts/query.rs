@@ -22,7 +22,7 @@ pub struct Trial {
     pub limit: u64,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "ContractsQuery")]
 pub(crate) enum Query {

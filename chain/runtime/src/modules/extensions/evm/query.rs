@@ -32,7 +32,7 @@ pub struct OpenTransfer {
     pub is_frozen: bool,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "EvmQuery")]
 pub(crate) enum Query {

@@ -4,7 +4,7 @@ use super::market::Market;
 use super::rate::{RATES, Rate};
 use crate::modules::prelude::*;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "ExchangeQuery")]
 pub(crate) enum Query {

@@ -6,7 +6,7 @@ use super::state::{
 };
 use crate::modules::prelude::*;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "PointsQuery")]
 pub(crate) enum Query {

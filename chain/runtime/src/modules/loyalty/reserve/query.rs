@@ -30,7 +30,7 @@ pub struct Backing {
     pub basket: Vec<Valued>,
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "ReserveQuery")]
 pub(crate) enum Query {
@@ -42,6 +42,8 @@ pub(crate) enum Query {
         #[serde(with = "Decimal")]
         from: u64,
         /// Only this holder's, among the next 20,000. The holder may ask for these.
+        // Validators of 0.2.0 reject the field.
+        #[serde(skip_serializing_if = "Option::is_none")]
         holder: Option<AccountId>,
     },
     /// The POINT that depositing `units` of points would mint, or that redeeming them would cost, at a time.

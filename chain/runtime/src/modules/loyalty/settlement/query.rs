@@ -22,7 +22,7 @@ pub fn overdue(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateError
         .collect())
 }
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "SettlementQuery")]
 pub(crate) enum Query {

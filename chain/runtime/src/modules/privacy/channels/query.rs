@@ -3,7 +3,7 @@
 use super::state::{OUTBOX, PEER_IDS, PEERS, Peer, Transfer};
 use crate::modules::prelude::*;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "ChannelsQuery")]
 pub(crate) enum Query {

@@ -11,6 +11,8 @@ pub use self::action::Act;
 pub(crate) use self::error::Error;
 use self::execute::{create, register, set_member};
 use self::query::Query;
+#[doc(hidden)]
+pub use self::query::RecordId;
 pub use self::state::{
     COLLECTIONS, Collection, MAX_MEMBERS, PrivateRecord, READERS, RECORDS, commitment,
     record_position,

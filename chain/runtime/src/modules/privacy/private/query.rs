@@ -3,7 +3,7 @@
 use super::state::{PrivateRecord, RECORDS, record_position};
 use crate::modules::prelude::*;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "PrivateQuery")]
 pub(crate) enum Query {
@@ -14,8 +14,9 @@ pub(crate) enum Query {
     },
 }
 
-#[derive(Deserialize, JsonSchema)]
-pub(crate) struct RecordId(#[serde(with = "Hexadecimal")] [u8; 32]);
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[doc(hidden)]
+pub struct RecordId(#[serde(with = "Hexadecimal")] pub [u8; 32]);
 
 impl ModuleQuery for Query {
     type Response = Vec<PrivateRecord>;

@@ -3,7 +3,7 @@
 use super::state::{HiddenNote, NOTES, notes_of};
 use crate::modules::prelude::*;
 
-#[derive(Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schemars(rename = "ShieldedQuery")]
 pub(crate) enum Query {

@@ -1,0 +1,10 @@
+//! Tests of WMALL, its market, its income and the association.
+
+mod administration;
+mod association;
+mod auctions;
+mod governance;
+mod income;
+mod model;
+mod parameters;
+mod trading;

@@ -1,0 +1,680 @@
+//! Compares random histories of the market, the income, locks and proposals with a naive model that is written from
+//! docs/design/wmall.md. The model visits every holder in every block.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use crate::tests::fixtures::association::*;
+
+const TRADERS: [u8; 4] = [TEA, NOODLE, ALICE, BOB];
+/// The model's numbers for the modules' accounts, and for all beneficiaries together.
+const INCOME: u8 = 100;
+const BUYBACK: u8 = 101;
+const TREASURY: u8 = 102;
+const VESTED: u8 = 103;
+/// Units of WMALL times a price, divided by this, are units of POINT.
+const SCALE: i128 = 10_000_000_000;
+const WHOLE: i128 = ONE_WMALL as i128;
+const DAILY_LIMIT: i128 = 4 * WHOLE;
+const KINDS: u8 = 14;
+
+#[derive(Clone, Copy)]
+struct Order {
+    who: u8,
+    is_bid: bool,
+    price: i128,
+    units: i128,
+    bps: i128,
+    held: i128,
+    until: u64,
+}
+
+#[derive(Clone, Default)]
+struct Ballot {
+    proposer: u8,
+    units: i128,
+    quorum: i128,
+    until: u64,
+    votes: BTreeMap<u8, (bool, i128)>,
+}
+
+#[derive(Clone, Copy)]
+enum Due {
+    Split,
+    Auction,
+    Election,
+    Tally(usize),
+    Spend(i128),
+}
+
+#[derive(Clone, Default)]
+struct Model {
+    now: u64,
+    listed: u64,
+    balances: BTreeMap<(u8, AssetId), i128>,
+    burnt: i128,
+    /// In order of scheduling.
+    queue: Vec<(u64, Due)>,
+    orders: Vec<Order>,
+    /// The time, the price and the units of each auction.
+    trades: Vec<(u64, i128, i128)>,
+    used: BTreeMap<(bool, u64), i128>,
+    locked: BTreeMap<u8, i128>,
+    /// The owner and the units of each unlock, and when they return.
+    unlocks: Vec<(u8, i128, u64)>,
+    votes_until: u64,
+    ballots: Vec<Ballot>,
+    /// The dividends that are still to accrue, and by when.
+    pending: (f64, u64),
+    accrued: BTreeMap<u8, f64>,
+}
+
+fn cost(units: i128, price: i128) -> i128 {
+    (units * price + SCALE - 1) / SCALE
+}
+
+fn with_commission(value: i128, bps: i128) -> i128 {
+    value + value * bps / 10_000
+}
+
+/// Returns the price of an auction, and what each order trades.
+fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
+    let merit = |price: i128| {
+        let side = |is_bid| {
+            let accepts = |order: &&Order| {
+                if is_bid {
+                    order.price >= price
+                } else {
+                    order.price <= price
+                }
+            };
+            orders
+                .iter()
+                .filter(|order| order.is_bid == is_bid)
+                .filter(accepts)
+                .map(|order| order.units)
+                .sum::<i128>()
+        };
+        (
+            side(true).min(side(false)),
+            Reverse((side(true) - side(false)).abs()),
+        )
+    };
+    let best = orders
+        .iter()
+        .map(|order| merit(order.price))
+        .max()
+        .filter(|best| best.0 > 0)?;
+    let prices = BTreeSet::from_iter(
+        orders
+            .iter()
+            .map(|order| order.price)
+            .filter(|price| merit(*price) == best),
+    );
+    let fill = |(index, own): (usize, &Order)| {
+        let side = orders
+            .iter()
+            .enumerate()
+            .filter(|(_, other)| other.is_bid == own.is_bid);
+        let better = side.clone().filter(|(_, other)| {
+            other.price != own.price && (other.price > own.price) == own.is_bid
+        });
+        let level = Vec::from_iter(side.filter(|(_, other)| other.price == own.price));
+        let offered: i128 = level.iter().map(|(_, other)| other.units).sum();
+        let traded =
+            (best.0 - better.map(|(_, other)| other.units).sum::<i128>()).clamp(0, offered);
+        let left = traded
+            - level
+                .iter()
+                .map(|(_, other)| traded * other.units / offered)
+                .sum::<i128>();
+        traded * own.units / offered
+            + i128::from((level.iter().filter(|(at, _)| *at < index).count() as i128) < left)
+    };
+    // If one side is left with units at all of these prices, it competes for the trade.
+    let surplus = |price: i128| {
+        orders
+            .iter()
+            .map(|order| match order.is_bid {
+                true if order.price >= price => order.units,
+                false if order.price <= price => -order.units,
+                _ => 0,
+            })
+            .sum::<i128>()
+    };
+    let price = match (*prices.first()?, *prices.last()?) {
+        (lowest, _) if surplus(lowest) < 0 => lowest,
+        (_, highest) if surplus(highest) > 0 => highest,
+        (lowest, highest) => (lowest + highest) / 2,
+    };
+    Some((price, orders.iter().enumerate().map(fill).collect()))
+}
+
+impl Model {
+    fn has(&self, who: u8, asset: AssetId) -> i128 {
+        self.balances.get(&(who, asset)).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, who: u8, asset: AssetId, units: i128) -> Option<()> {
+        let balance = self.balances.entry((who, asset)).or_default();
+        *balance += units;
+        (*balance >= 0).then_some(())
+    }
+
+    fn pay(&mut self, (from, to): (u8, u8), asset: AssetId, units: i128) -> Option<()> {
+        self.add(from, asset, -units)
+            .and(self.add(to, asset, units))
+    }
+
+    fn weight(&self, who: u8) -> i128 {
+        self.locked
+            .get(&who)
+            .map_or(0, |units| (units / WHOLE).isqrt())
+    }
+
+    /// Returns the mean price of this hour and the 24 before it, if a whole WMALL has traded.
+    fn reference(&self) -> Option<i128> {
+        let recent = || {
+            self.trades
+                .iter()
+                .filter(|(at, ..)| at / HOUR + 24 >= self.now / HOUR)
+        };
+        let units: i128 = recent().map(|(.., units)| units).sum();
+        (units >= WHOLE).then(|| {
+            recent()
+                .map(|(_, price, units)| price * units)
+                .sum::<i128>()
+                / units
+        })
+    }
+
+    fn call_auction(&mut self) {
+        if !self
+            .queue
+            .iter()
+            .any(|(at, due)| matches!(due, Due::Auction) && *at > self.now)
+        {
+            self.queue
+                .push(((self.now + 1).next_multiple_of(MINUTE), Due::Auction));
+        }
+    }
+
+    fn close_orders(&mut self, is_over: impl Fn(usize, &Order) -> bool) {
+        for (index, order) in std::mem::take(&mut self.orders).into_iter().enumerate() {
+            if is_over(index, &order) {
+                self.add(
+                    order.who,
+                    if order.is_bid { POINT } else { WMALL },
+                    order.held,
+                );
+            } else {
+                self.orders.push(order);
+            }
+        }
+    }
+
+    fn auction(&mut self) -> Option<()> {
+        let mut all = self.orders.clone();
+        let held = self.has(BUYBACK, POINT);
+        let price = self
+            .reference()
+            .map(|mean| mean * 102 / 100)
+            .filter(|_| held > 0);
+        all.extend(price.map(|price| Order {
+            who: BUYBACK,
+            is_bid: true,
+            price,
+            units: held * SCALE / price,
+            bps: 0,
+            held,
+            until: 0,
+        }));
+        let (price, fills) = clear(&all)?;
+        self.trades
+            .push((self.now, price, fills.iter().sum::<i128>() / 2));
+        for (order, units) in all.iter_mut().zip(fills).filter(|(_, units)| *units > 0) {
+            let value = if order.is_bid {
+                cost(units, price)
+            } else {
+                units * price / SCALE
+            };
+            let commission = value * order.bps / 10_000;
+            self.add(BROKER, POINT, commission);
+            self.add(INCOME, POINT, if order.is_bid { value } else { -value });
+            order.units -= units;
+            if order.who == BUYBACK {
+                self.add(BUYBACK, POINT, -value);
+                self.burnt += units;
+            } else if order.is_bid {
+                self.add(order.who, WMALL, units);
+                order.held -= value + commission;
+                if with_commission(cost(order.units, order.price), order.bps) > order.held {
+                    order.units = order
+                        .units
+                        .min(order.held * 10_000 / (10_000 + order.bps) * SCALE / order.price);
+                }
+            } else {
+                self.add(order.who, POINT, value - commission);
+                order.held -= units;
+            }
+        }
+        all.truncate(self.orders.len());
+        self.orders = all;
+        self.close_orders(|_, order| order.units == 0);
+
+        Some(())
+    }
+
+    fn run(&mut self, due: Due) {
+        let now = self.now;
+        match due {
+            Due::Auction => _ = self.auction(),
+            Due::Split => {
+                let units = self.has(INCOME, POINT);
+                self.add(INCOME, POINT, -(units / 2));
+                self.pay((INCOME, BUYBACK), POINT, units / 5);
+                self.pay((INCOME, TREASURY), POINT, units - units / 2 - units / 5);
+                self.pending = (self.pending.0 + (units / 2) as f64, now + DAY);
+                if self.has(BUYBACK, POINT) > 0 && self.orders.iter().any(|order| !order.is_bid) {
+                    self.call_auction();
+                }
+                self.queue.push((now + DAY, Due::Split));
+            }
+            Due::Election => {
+                self.votes_until = self.votes_until.max(now + 7 * DAY);
+                self.queue.push((now + 180 * DAY, Due::Election));
+            }
+            Due::Tally(index) => {
+                let Ballot {
+                    proposer,
+                    units,
+                    quorum,
+                    until,
+                    votes,
+                } = self.ballots[index].clone();
+                let sum = |choice| {
+                    votes
+                        .values()
+                        .filter(|vote| vote.0 == choice)
+                        .map(|vote| vote.1)
+                        .sum::<i128>()
+                };
+                let has_quorum = sum(true) + sum(false) >= quorum;
+                self.add(
+                    if has_quorum { proposer } else { TREASURY },
+                    WMALL,
+                    1000 * WHOLE,
+                );
+                self.queue.extend(
+                    (has_quorum && sum(true) > sum(false))
+                        .then_some((until + 2 * DAY, Due::Spend(units))),
+                );
+            }
+            Due::Spend(units) if self.has(TREASURY, POINT) >= units => {
+                _ = self.pay((TREASURY, BOB), POINT, units)
+            }
+            Due::Spend(_) => {}
+        }
+    }
+
+    fn advance(&mut self, now: u64) {
+        let earning = |who: u8| {
+            let unlocking = self
+                .unlocks
+                .iter()
+                .filter(|unlock| unlock.0 == who)
+                .map(|unlock| unlock.1);
+            self.has(who, WMALL) + self.locked.get(&who).unwrap_or(&0) + unlocking.sum::<i128>()
+        };
+        let shares = TRADERS.map(earning);
+        let (pending, until) = self.pending;
+        let total = (shares.iter().sum::<i128>() + self.has(VESTED, WMALL)) as f64;
+        let released = if now >= until {
+            pending
+        } else {
+            pending * (now - self.now) as f64 / (until - self.now) as f64
+        };
+        for (who, units) in TRADERS.into_iter().zip(shares) {
+            *self.accrued.entry(who).or_default() += released * units as f64 / total;
+        }
+        self.now = now;
+        self.pending.0 = pending - released;
+        let vested = Allocation::ALL[..7]
+            .iter()
+            .map(|allocation| i128::from(allocation.due(self.listed, now)));
+        self.balances
+            .insert((VESTED, WMALL), vested.sum::<i128>() - 10_000_000 * WHOLE);
+        self.close_orders(|_, order| order.until <= now);
+        for (who, units, _) in Vec::from_iter(self.unlocks.extract_if(.., |unlock| unlock.2 <= now))
+        {
+            self.add(who, WMALL, units);
+        }
+        self.queue.sort_by_key(|(at, _)| *at);
+        let count = self.queue.partition_point(|(at, _)| *at <= now);
+        Vec::from_iter(self.queue.drain(..count))
+            .into_iter()
+            .for_each(|(_, due)| self.run(due));
+    }
+
+    fn place(&mut self, order: Order) -> Option<()> {
+        let is_allowed = self
+            .orders
+            .iter()
+            .filter(|open| open.who == order.who)
+            .count()
+            < 16;
+        (is_allowed && order.units * order.price / SCALE >= 10_000).then_some(())?;
+        let held = if order.is_bid {
+            with_commission(cost(order.units, order.price), order.bps)
+        } else {
+            order.units
+        };
+        self.orders.push(Order { held, ..order });
+        self.call_auction();
+        self.add(order.who, if order.is_bid { POINT } else { WMALL }, -held)
+    }
+
+    fn trade_with_treasury(&mut self, who: u8, is_bid: bool, units: i128) -> Option<()> {
+        let mean = self.reference()?;
+        let used = self.used.entry((is_bid, self.now / DAY)).or_default();
+        *used += units;
+        (*used <= DAILY_LIMIT).then_some(())?;
+        let (buyer, seller, value) = match is_bid {
+            true => (who, TREASURY, cost(units, mean * 102 / 100)),
+            false => (TREASURY, who, units * (mean * 98 / 100) / SCALE),
+        };
+        self.pay((buyer, seller), POINT, value)
+            .and(self.pay((seller, buyer), WMALL, units))
+    }
+
+    fn lock(&mut self, who: u8, units: i128) -> Option<()> {
+        let locked = self.locked.insert(who, units).unwrap_or(0);
+        if units < locked {
+            self.unlocks.push((
+                who,
+                locked - units,
+                (self.now + 28 * DAY).max(self.votes_until),
+            ));
+        }
+        self.add(who, WMALL, (locked - units).min(0))
+            .filter(|()| who <= NOODLE)
+    }
+
+    fn propose(&mut self, proposer: u8, units: i128) -> Option<()> {
+        let open = self
+            .ballots
+            .iter()
+            .filter(|open| open.proposer == proposer && open.until > self.now)
+            .count();
+        let until = self.now + 7 * DAY;
+        let quorum = ((self.weight(TEA) + self.weight(NOODLE) + 4) / 5).max(1);
+        self.queue.push((until, Due::Tally(self.ballots.len())));
+        self.ballots.push(Ballot {
+            proposer,
+            units,
+            quorum,
+            until,
+            ..Ballot::default()
+        });
+        self.votes_until = self.votes_until.max(until);
+        self.add(proposer, WMALL, -1000 * WHOLE)
+            .filter(|()| proposer <= NOODLE && open < 4)
+    }
+
+    /// Applies a random operation. Returns its signers and body, and whether the chain must accept it.
+    fn apply(&mut self, chain: &Chain, kind: u8, random: [u8; 32]) -> (Vec<u8>, Body, Option<()>) {
+        let [who, other] = [0, 1].map(|next| TRADERS[(usize::from(random[2]) + next) % 4]);
+        let is_bid = random[3].is_multiple_of(2);
+        let units = i128::from(random[4]) * 20_011 + 50_000;
+        let side = if is_bid { Side::Buy } else { Side::Sell };
+        let amount = units as u64;
+        let (body, outcome) = match kind {
+            ..=4 => {
+                let price = 99_000_000 + i128::from(random[5] % 5) * 700_001;
+                let bps = u16::from(random[6] % 2) * 37;
+                let valid_for_ms = u64::from(random[7]) * HOUR + 1;
+                let commission = Commission {
+                    broker: account(BROKER),
+                    bps,
+                };
+                let terms = Terms {
+                    asset: WMALL,
+                    side,
+                    units: amount,
+                    price: price as u64,
+                    commission: Some(commission),
+                };
+                let order = Order {
+                    who,
+                    is_bid,
+                    price,
+                    units,
+                    bps: bps.into(),
+                    held: 0,
+                    until: self.now + valid_for_ms,
+                };
+                (
+                    Market::Place {
+                        terms,
+                        valid_for_ms,
+                        reference: String::new(),
+                    }
+                    .body(),
+                    self.place(order),
+                )
+            }
+            5 => {
+                let last = chain.orders(who).pop();
+                let is_it = |order: &Order| {
+                    order.who == who && Some(order.until) == last.map(|last| last.until_ms)
+                };
+                let found = self.orders.iter().position(is_it);
+                self.close_orders(|index, _| Some(index) == found);
+                (
+                    Market::Cancel {
+                        order: last.map_or(0, |last| last.id),
+                    }
+                    .body(),
+                    found.map(drop),
+                )
+            }
+            6 => {
+                let give = Quantity {
+                    asset: WMALL,
+                    units: amount * 300_000,
+                };
+                let take = Quantity {
+                    asset: POINT,
+                    units: amount / 99,
+                };
+                let outcome = self.pay((who, other), WMALL, units * 300_000).and(self.pay(
+                    (other, who),
+                    POINT,
+                    units / 99,
+                ));
+                let body = Market::Swap {
+                    with: account(other),
+                    give,
+                    take,
+                    reference: String::new(),
+                }
+                .body();
+                return (vec![who, other], body, outcome);
+            }
+            7 => (
+                give(income_account(), POINT, amount / 50),
+                self.pay((who, INCOME), POINT, units / 50),
+            ),
+            8 => {
+                let limit = if is_bid { u64::MAX } else { 0 };
+                let body = Market::TradeWithTreasury {
+                    side,
+                    units: amount,
+                    limit,
+                    reference: String::new(),
+                }
+                .body();
+                (body, self.trade_with_treasury(who, is_bid, units))
+            }
+            9 => {
+                // The chain rounds each step down and carries the rest forward, so it may differ by single units.
+                let units = Reader(&chain.state)
+                    .accrued(&account(who), Time(self.now))
+                    .unwrap();
+                let stream = Reader(&chain.state)
+                    .get(&wmall_ledger::STREAM, &())
+                    .unwrap()
+                    .unwrap();
+                let share_left = stream.until_ms.saturating_sub(self.now) as f64
+                    / stream.until_ms.saturating_sub(stream.from_ms).max(1) as f64;
+                let carried =
+                    (stream.pending as f64 * share_left - self.pending.0).clamp(0.0, 10.0);
+                assert!(
+                    (-3.0..3.0 + carried).contains(&(self.accrued[&who] - units as f64)),
+                    "{units} of {}",
+                    self.accrued[&who]
+                );
+                self.accrued.insert(who, self.accrued[&who] - units as f64);
+                (
+                    Equity::Claim.body(),
+                    self.add(who, POINT, units.into()).filter(|()| units > 0),
+                )
+            }
+            10 => (
+                Gov::Lock {
+                    units: amount * 99_999,
+                }
+                .body(),
+                self.lock(who, units * 99_999),
+            ),
+            11 => {
+                let spend = Equity::Spend {
+                    asset: POINT,
+                    to: account(BOB),
+                    units: amount / 50,
+                }
+                .body();
+                (
+                    propose(Electorate::Weight, vec![spend]),
+                    self.propose(who, units / 50),
+                )
+            }
+            12 => {
+                let weight = self.weight(who);
+                let now = self.now;
+                let id = self.ballots.len();
+                let approves = random[5] > 60;
+                let open = self
+                    .ballots
+                    .last_mut()
+                    .filter(|open| now < open.until && weight > 0);
+                (
+                    vote(id as u64, approves),
+                    open.map(|open| _ = open.votes.insert(who, (approves, weight))),
+                )
+            }
+            _ => {
+                self.burnt += units;
+                (
+                    Act::Burn {
+                        asset: WMALL,
+                        units: amount,
+                    }
+                    .body(),
+                    self.add(who, WMALL, -units),
+                )
+            }
+        };
+        (vec![who], body, outcome)
+    }
+
+    fn accounts() -> impl Iterator<Item = (u8, AccountId, AssetId)> {
+        let of_modules = [
+            (INCOME, income_account()),
+            (BUYBACK, pot(15, "buyback")),
+            (TREASURY, treasury()),
+        ];
+        let all = TRADERS
+            .into_iter()
+            .chain([BROKER])
+            .map(|who| (who, account(who)))
+            .chain(of_modules);
+        all.flat_map(|(who, id)| [POINT, WMALL].map(|asset| (who, id, asset)))
+    }
+}
+
+#[test]
+fn random_histories_match_the_model() {
+    let mut founded = Chain::listed(&TRADERS).upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
+    founded = founded.with("market.min_volume", ONE_WMALL);
+    // The histories pay income directly, because fees would need a model of the points protocol too.
+    let marks = wmall_ledger::Table::<Position, u32>::new(0, "module-accounts");
+    founded
+        .state
+        .remove(&marks.key(&Position(u128::from_be_bytes(income_account().prefix()))))
+        .unwrap();
+
+    let mut seen = BTreeSet::new();
+    let [subscription_limit, redemption_limit] = [DAILY_LIMIT as u64; 2];
+    founded.ok(
+        COUNCIL,
+        Market::SetOffer(Offer {
+            subscription_limit,
+            redemption_limit,
+            floor: 100,
+            ceiling: 1 << 40,
+        })
+        .body(),
+    );
+    founded.ok(COUNCIL, Gov::HandOver.body());
+    for seed in 0..u64::from(histories() / 25) {
+        let mut chain = founded.copy();
+        let listed = founded.equity().listed_ms.unwrap();
+        let balances = Model::accounts()
+            .map(|(who, id, asset)| ((who, asset), chain.held(&id, asset).into()))
+            .collect();
+        let mut model = Model {
+            now: chain.time(),
+            listed,
+            balances,
+            queue: vec![(listed + DAY, Due::Split)],
+            ..Model::default()
+        };
+        model.run(Due::Election);
+        for step in 0..600u64 {
+            let random = *blake3::hash(&encode(&(seed, step))).as_bytes();
+            chain.now += [MINUTE, MINUTE, HOUR, 7 * HOUR, DAY, 3 * DAY]
+                .get(usize::from(random[0] % 20))
+                .unwrap_or(&0);
+            model.advance(chain.time() + 1);
+            chain.wait(1);
+            model.advance(chain.time() + 1);
+            let kind = random[1] % KINDS;
+            let mut next = model.clone();
+            let (signers, body, outcome) = next.apply(&chain, kind, random);
+            let code = chain.jointly(&signers, body);
+            let place = format!("seed {seed}, step {step}, kind {kind}");
+            assert_eq!(code == 0, outcome.is_some(), "{place}: code {code}");
+            if code == 0 {
+                model = next;
+                seen.insert(kind);
+            }
+            for (who, id, asset) in Model::accounts() {
+                assert_eq!(
+                    i128::from(chain.held(&id, asset)),
+                    model.has(who, asset),
+                    "{place}: {asset} of {who}"
+                );
+            }
+            let equity::Overview { supply, income, .. } = chain.equity();
+            assert_eq!(i128::from(WMALL_SUPPLY - supply), model.burnt, "{place}");
+            assert!(income.claimed <= income.dividends);
+        }
+        assert_eq!(i128::from(chain.burnt()), model.burnt);
+    }
+    assert_eq!(
+        seen.len(),
+        usize::from(KINDS),
+        "only these operations ever succeeded: {seen:?}"
+    );
+}

@@ -1,0 +1,329 @@
+//! Tests of orders, auctions, swaps, the buyback and the treasury's offer.
+
+use crate::market::clearing::{Quote, clear};
+use crate::tests::fixtures::association::*;
+
+const TRADERS: [u8; 4] = [TEA, NOODLE, ALICE, BOB];
+
+impl Chain {
+    /// Trades one WMALL at this price.
+    fn trade_at(&mut self, ticks: u64) {
+        self.ok(ALICE, place(terms(Side::Sell, 1, ticks)));
+        self.ok(BOB, place(terms(Side::Buy, 1, ticks)));
+        self.pass(MINUTE);
+    }
+}
+
+proptest! {
+    #[test]
+    fn an_auction_trades_the_most_units_within_every_limit(
+        all in proptest::collection::vec((any::<bool>(), 1u64..8, 1u64..40), 0..30),
+    ) {
+        let quote = |(lot, (is_bid, price, units))| Quote { is_bid, price, units, lot: (lot, [0; 32]) };
+        let quotes = Vec::from_iter((0..).zip(all).map(quote));
+        let accepts = |quote: &Quote, price| if quote.is_bid { quote.price >= price } else { quote.price <= price };
+        let offered = |is_bid, price| {
+            quotes.iter().filter(|one| one.is_bid == is_bid && accepts(one, price)).map(|one| one.units).sum::<u64>()
+        };
+        let most = (1..8).map(|price| offered(true, price).min(offered(false, price))).max().unwrap();
+        let (price, fills) = clear(&quotes, 3).unwrap_or_default();
+        for is_bid in [true, false] {
+            let side = quotes.iter().zip(&fills).filter(|(quote, _)| quote.is_bid == is_bid);
+            prop_assert_eq!(side.clone().map(|(_, fill)| fill).sum::<u64>(), most);
+            prop_assert!(side.into_iter().all(|(one, fill)| *fill == 0 || *fill <= one.units && accepts(one, price)));
+        }
+    }
+}
+
+#[test]
+fn the_order_within_a_block_changes_nothing() {
+    let mut base = Chain::listed(&TRADERS);
+    base.trade_at(10_000);
+    for seed in 0..20u8 {
+        let random = |number: u8| *blake3::hash(&[seed, number]).as_bytes();
+        let order = |lane: u8| {
+            let [side, units, price, ..] = random(lane);
+            let who = TRADERS[usize::from(lane % 4)];
+            let terms = terms(
+                if side % 2 == 0 { Side::Buy } else { Side::Sell },
+                2,
+                10_000 + u64::from(price % 3),
+            );
+            let body = place(Terms {
+                units: terms.units + u64::from(units),
+                ..terms
+            });
+            signed(
+                Unsigned {
+                    lane,
+                    valid_until_ms: base.time() + 9,
+                    ..base.act(who, 0, body)
+                },
+                &[who],
+            )
+        };
+        let results = [0, 1, 2].map(|shuffle| {
+            let mut chain = base.copy();
+            let mut block = Vec::from_iter((1..16).map(order));
+            block.sort_by_key(|transaction| transaction.unsigned.id().0[shuffle]);
+            chain.run(block);
+            chain.pass(MINUTE);
+            (
+                chain.book(WMALL),
+                TRADERS.map(|who| [POINT, WMALL].map(|asset| chain.has(who, asset))),
+            )
+        });
+        assert_eq!(results[0].0.auctions.len(), 2);
+        assert!(
+            results.iter().all(|result| *result == results[0]),
+            "seed {seed}: {results:?}"
+        );
+    }
+}
+
+#[test]
+fn points_trade_with_a_commission_and_the_rest_expires() {
+    let mut chain = Chain::listed(&TRADERS);
+    chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
+    let order = |side, units, ticks, (broker, bps)| {
+        let commission = Some(Commission {
+            broker: account(broker),
+            bps,
+        });
+        place(Terms {
+            asset: asset(TEA),
+            units,
+            commission,
+            ..terms(side, 0, ticks)
+        })
+    };
+    let out_of_bounds = Code::OutOfBounds as u16;
+    for (body, code) in [
+        (order(Side::Sell, 1000, 100, (BROKER, 51)), out_of_bounds),
+        (order(Side::Sell, 99, 100, (BROKER, 50)), out_of_bounds),
+        (
+            order(Side::Sell, 1001, 100, (BROKER, 50)),
+            Code::TooLittle as u16,
+        ),
+        (
+            place(Terms {
+                asset: POINT,
+                ..terms(Side::Sell, 1, 10_000)
+            }),
+            1500,
+        ),
+    ] {
+        assert_eq!(chain.code(ALICE, body), code);
+    }
+    assert_ne!(
+        chain.code(ALICE, order(Side::Sell, 1000, 100, (MAKER, 1))),
+        0
+    );
+    chain.ok(ALICE, order(Side::Sell, 1000, 90, (BROKER, 50)));
+    chain.ok(BOB, order(Side::Buy, 400, 110, (BROKER, 10)));
+    chain.pass(MINUTE);
+    assert_eq!(
+        [ALICE, BOB, BROKER].map(|who| chain.has(who, POINT)),
+        [FUNDS + 39_800, FUNDS - 40_040, 240]
+    );
+    let [rest] = chain.orders(ALICE)[..] else {
+        panic!()
+    };
+    assert_eq!(
+        (
+            rest.terms.units,
+            chain.code(BOB, Market::Cancel { order: rest.id }.body())
+        ),
+        (600, 1503)
+    );
+    chain.pass(HOUR);
+    assert_eq!(
+        (
+            [ALICE, BOB].map(|who| chain.has(who, asset(TEA))),
+            chain.orders(ALICE)
+        ),
+        ([600, 400], vec![])
+    );
+}
+
+#[test]
+fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
+    let crowd = Vec::from_iter(31..64);
+    let mut chain = Chain::listed(&crowd);
+    crowd
+        .iter()
+        .for_each(|who| chain.ok(GATEWAY, attest(*who, FUNDS, &who.to_string())));
+    chain.pass(MINUTE - chain.time() % MINUTE);
+    let commission = Some(Commission {
+        broker: account(BROKER),
+        bps: 50,
+    });
+    let order = |side, ticks| {
+        place(Terms {
+            commission,
+            ..terms(side, 2, ticks)
+        })
+    };
+    for (number, who) in (0..).zip(&crowd[..32]) {
+        let (side, ticks) = if number < 16 {
+            (Side::Buy, 11_000 + number)
+        } else {
+            (Side::Sell, 9000 + number)
+        };
+        (0..16).for_each(|_| chain.ok(*who, order(side, ticks)));
+        assert_eq!(chain.code(*who, order(side, ticks)), 1501);
+    }
+    let better = terms(Side::Buy, 2, 12_000);
+    let fleeting = Market::Place {
+        terms: better,
+        valid_for_ms: 1,
+        reference: String::new(),
+    }
+    .body();
+    assert_eq!(
+        [
+            fleeting,
+            place(Terms {
+                units: ONE_WMALL,
+                ..better
+            })
+        ]
+        .map(|body| chain.code(crowd[32], body)),
+        [1502; 2]
+    );
+    assert_eq!(
+        [11_000, 11_001].map(|ticks| chain.code(crowd[32], order(Side::Buy, ticks))),
+        [1502, 0]
+    );
+    assert_eq!(
+        chain.code(
+            crowd[32],
+            Market::Cancel {
+                order: chain.orders(crowd[32])[0].id
+            }
+            .body()
+        ),
+        1507
+    );
+    assert_eq!(chain.orders(crowd[0]).len(), 15);
+    let mut upgraded = chain.copy().upgraded();
+    upgraded.pass(MINUTE);
+    assert_eq!(upgraded.book(WMALL).auctions[0].units, 512 * ONE_WMALL);
+    chain.pass(MINUTE);
+    let book = chain.book(WMALL);
+    assert_eq!(
+        (book.auctions[0].units, book.bids, book.asks),
+        (512 * ONE_WMALL, vec![], vec![])
+    );
+    assert_eq!(chain.held(&wmall_ledger::held(), POINT), 0);
+}
+
+#[test]
+fn a_swap_needs_both_signatures_and_moves_both_assets_or_none() {
+    let mut chain = Chain::listed(&[ALICE]);
+    let swap = |units| {
+        let give = Quantity {
+            asset: WMALL,
+            units: 9,
+        };
+        let take = Quantity {
+            asset: POINT,
+            units,
+        };
+        Market::Swap {
+            with: account(BOB),
+            give,
+            take,
+            reference: "block sale".into(),
+        }
+        .body()
+    };
+    assert_eq!(chain.code(ALICE, swap(5)), 1506);
+    let sponsored = Unsigned {
+        fee_payer: Some(account(BOB)),
+        ..chain.by(ALICE, swap(5)).unsigned
+    };
+    assert_eq!(chain.one(signed(sponsored, &[ALICE, BOB])), Ok((1506, 0)));
+    assert_eq!(
+        [FUNDS + 1, 5, 5].map(|units| chain.jointly(&[ALICE, BOB], swap(units))),
+        [Code::TooLittle as u16, 0, 0]
+    );
+    assert_eq!(
+        [WMALL, POINT].map(|asset| chain.has(BOB, asset)),
+        [9, FUNDS - 5]
+    );
+}
+
+#[test]
+fn the_buyback_and_the_treasury_stay_near_recent_prices() {
+    let mut chain = Chain::listed(&TRADERS);
+    let trade = |side, whole: u64, limit| {
+        Market::TradeWithTreasury {
+            side,
+            units: whole * ONE_WMALL,
+            limit,
+            reference: String::new(),
+        }
+        .body()
+    };
+    let [subscription_limit, redemption_limit] = [2 * ONE_WMALL, 3 * ONE_WMALL];
+    chain.ok(
+        COUNCIL,
+        Market::SetOffer(Offer {
+            subscription_limit,
+            redemption_limit,
+            floor: 100,
+            ceiling: 50_000 * TICK,
+        })
+        .body(),
+    );
+    chain.ok(FINANCE, give(income_account(), POINT, 510_000));
+    assert_eq!(chain.code(ALICE, trade(Side::Sell, 1, 0)), 1504);
+    [10_000, 40_000]
+        .into_iter()
+        .for_each(|ticks| chain.trade_at(ticks));
+
+    // The buyback gets 102,000 units, and bids 2% above the lower price.
+    chain.pass_until(chain.equity().listed_ms.unwrap() + DAY - MINUTE);
+    [10_200, 10_201]
+        .into_iter()
+        .for_each(|ticks| chain.ok(TEA, place(terms(Side::Sell, 6, ticks))));
+    (0..2).for_each(|_| chain.pass(MINUTE));
+    assert_eq!(
+        (chain.burnt(), chain.equity().buyback_funds),
+        (6 * ONE_WMALL, 40_800)
+    );
+
+    assert_ne!(chain.code(ALICE, trade(Side::Sell, 3, 29_401)), 0);
+    assert_eq!(
+        [3, 1].map(|whole| chain.code(ALICE, trade(Side::Sell, whole, 9800 * whole))),
+        [0, 1505]
+    );
+    assert_eq!(
+        [3, 2].map(|whole| chain.code(BOB, trade(Side::Buy, whole, 40_800 * whole))),
+        [1505, 0]
+    );
+    let equity = chain.equity();
+    assert_eq!(
+        (equity.treasury_point, equity.treasury_wmall),
+        (153_000 - 29_400 + 81_600, ONE_WMALL)
+    );
+    chain.pass(DAY + HOUR);
+    assert_eq!(chain.code(ALICE, trade(Side::Sell, 1, 0)), 1504);
+}
+
+#[test]
+fn only_its_owner_cancels_an_order_and_gets_its_funds_back() {
+    let mut chain = Chain::listed(&TRADERS);
+    chain.ok(ALICE, place(terms(Side::Buy, 1, 10_000)));
+    let cancel = Market::Cancel {
+        order: chain.orders(ALICE)[0].id,
+    };
+    assert_ne!(chain.code(BOB, cancel.body()), 0);
+    assert!(chain.has(ALICE, POINT) < FUNDS);
+    chain.ok(ALICE, cancel.body());
+    assert_eq!(
+        (chain.orders(ALICE).len(), chain.has(ALICE, POINT)),
+        (0, FUNDS)
+    );
+}

@@ -1,0 +1,333 @@
+//! Contracts and voting scripts.
+
+use crate::contracts::{
+    Act as Contracts, Call, Funds, MAX_LIMIT, SLOTS, Trial, account_of, slot_position,
+};
+use crate::tests::fixtures::upgrades::*;
+
+macro_rules! code {
+    ($name:literal) => {
+        include_bytes!(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../client/contracts/build/",
+            $name,
+            ".wasm"
+        ))
+    };
+}
+
+fn texts(all: &[&str]) -> Vec<String> {
+    all.iter().map(ToString::to_string).collect()
+}
+
+fn deploy(code: &[u8], arguments: &[&str]) -> Body {
+    Contracts::Deploy {
+        name: "集点卡".into(),
+        code: code.into(),
+        arguments: texts(arguments),
+    }
+    .body()
+}
+
+pub(crate) fn call(contract: u32, method: &str, arguments: &[&str], units: u64) -> Call {
+    Call {
+        contract,
+        method: method.into(),
+        arguments: texts(arguments),
+        funds: (units > 0).then_some(Funds {
+            asset: POINT,
+            units,
+        }),
+    }
+}
+
+pub(crate) fn send(call: Call, limit: u64, reference: &str) -> Body {
+    Contracts::Call {
+        call,
+        limit,
+        reference: reference.into(),
+    }
+    .body()
+}
+
+pub(crate) fn deploy_stamp_card() -> Body {
+    deploy(code!("stamp-card"), &["10", "2", "20"])
+}
+
+pub(crate) fn deploy_promotion() -> Body {
+    deploy(
+        code!("joint-promotion"),
+        &[&account(NOODLE).address(), "100", "10", "366"],
+    )
+}
+
+impl Chain {
+    fn trial(&self, who: u8, call: &Call) -> Trial {
+        self.ask(
+            "contracts",
+            json!({ "try": { "call": call, "caller": account(who), "at_ms": self.time() } }),
+        )
+    }
+
+    fn with_contracts() -> Self {
+        let mut chain = Self::consortium().upgraded().with("ledger.restricted", 1);
+        chain.ok(TEA, deploy_stamp_card());
+        chain.ok(NOODLE, deploy(code!("misbehave"), &[]));
+        chain
+    }
+}
+
+#[test]
+fn a_contract_awards_only_as_staff_and_within_its_limit() {
+    let mut chain = Chain::with_contracts();
+    let buy = |reference| send(call(1, "buy", &[], 10), 60_000, reference);
+    (0..2).for_each(|_| chain.ok(ALICE, buy("a")));
+    chain.fails(ALICE, buy(""), "contract_not_till");
+    // The caller's own rights do not pass to the contract.
+    chain.ok(TEA, buy(""));
+    chain.fails(TEA, buy(""), "contract_not_till");
+    chain.ok(
+        TEA,
+        Membership::Delegate {
+            account: account_of(1),
+            right: Right::Till,
+            daily_limit: 39,
+        }
+        .body(),
+    );
+    (0..2).for_each(|_| chain.ok(ALICE, buy("")));
+    chain.fails(ALICE, buy(""), "daily_limit");
+    assert_eq!(
+        [POINT, asset(TEA)].map(|asset| chain.has(ALICE, asset)),
+        [FUNDS - 30, 20]
+    );
+
+    let switch = |is_enabled| {
+        Contracts::SetEnabled {
+            contract: 1,
+            is_enabled,
+        }
+        .body()
+    };
+    chain.fails(TEA, switch(false), "not_council");
+    chain.ok(COUNCIL, switch(false));
+    chain.fails(BOB, buy(""), "contract_disabled");
+    chain.ok(COUNCIL, switch(true));
+    chain.ok(BOB, buy(""));
+    chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
+    chain.fails(BOB, buy(""), "contract_disabled");
+
+    let key = SLOTS.key(&slot_position(
+        1,
+        &format!("stamps/{}", account(ALICE).address()),
+    ));
+    let may_prove = |who| {
+        crate::Viewer {
+            accounts: vec![account(who)],
+            ..Default::default()
+        }
+        .may_prove(&key, Reader(&chain.state))
+        .unwrap()
+    };
+    assert_eq!(
+        [TEA, ALICE, BOB, NOODLE].map(may_prove),
+        [true, true, false, false]
+    );
+    let listed = |who| {
+        chain
+            .ask::<Vec<Value>>(
+                "contracts",
+                json!({ "slots": { "contract": 1, "owner": account(who) } }),
+            )
+            .len()
+    };
+    assert_eq!([TEA, NOODLE].map(listed), [6, 0]);
+}
+
+#[test]
+fn a_misbehaving_contract_fails_only_its_own_transaction() {
+    let mut chain = Chain::with_contracts();
+    for (call, result) in [
+        (call(2, "spin", &[], 5), "over_limit"),
+        (call(2, "read", &[], 0), "over_limit"),
+        (call(2, "fill", &[], 0), "over_limit"),
+        (call(2, "recurse", &[], 0), "contract_trapped"),
+        (call(2, "grow", &[], 0), "contract_trapped"),
+        (call(2, "escape", &[], 0), "contract_trapped"),
+        (
+            call(2, "overdraw", &[&account(BOB).address()], 0),
+            "insufficient_balance",
+        ),
+        (call(2, "peek", &["size"], 5), "unwanted_funds"),
+        (call(2, "peek", &["a\0b"], 0), "out_of_bounds"),
+        (call(1, "init", &["1", "1", "999"], 0), "unknown_method"),
+        (call(3, "buy", &[], 5), "unknown_contract"),
+    ] {
+        assert_eq!(
+            crate::result_code(chain.trial(ALICE, &call).code).name,
+            result
+        );
+        chain.fails(ALICE, send(call, 200_000, ""), result);
+    }
+    assert_eq!(chain.has(ALICE, POINT), FUNDS);
+    assert_eq!(
+        ["spun", "size"].map(|key| chain.trial(ALICE, &call(2, "peek", &[key], 0)).output),
+        ["", ""]
+    );
+    chain.fails(TEA, deploy(&code!("misbehave")[..200], &[]), "invalid_code");
+    chain.fails(TILL, deploy(&[], &[]), "not_member");
+}
+
+#[test]
+fn a_call_pays_for_its_limit_and_its_trial_has_the_exact_work() {
+    let mut chain = Chain::with_contracts();
+    chain.ok(GATEWAY, attest(CAROL, 1, "first"));
+    let stamps = call(1, "stamps", &[], 0);
+    let work = chain.trial(CAROL, &stamps).work;
+    chain.fails(CAROL, send(stamps.clone(), work - 1, ""), "over_limit");
+    chain.ok(CAROL, send(stamps.clone(), work, ""));
+    let before = chain.allowance(CAROL);
+    let dear = send(stamps, MAX_LIMIT, "repeated");
+    (0..4).for_each(|_| chain.ok(CAROL, dear.clone()));
+    assert_eq!((before, before - chain.allowance(CAROL)), (253, 4 * 61 + 1));
+    let unpayable = chain.by(CAROL, dear.clone());
+    let admission = wmall_ledger::would_skip(
+        &Modules,
+        &chain.state,
+        &unpayable,
+        wmall_rbft::Time(chain.time()),
+    );
+    assert_eq!(admission, Ok(Some(Skipped::NotPermitted)));
+    chain.fails(CAROL, dear, "no_allowance");
+}
+
+#[test]
+fn an_approved_script_counts_damped_weights_and_its_failure_returns_the_deposit() {
+    let mut chain = Chain::listed(&[TEA, NOODLE, BROKER]).upgraded();
+    chain.ok(TEA, deploy(code!("ranked-choice"), &[]));
+    chain.ok(TEA, deploy(code!("misbehave"), &[]));
+    let approve = |contract, is_approved| {
+        Contracts::SetApproved {
+            contract,
+            is_approved,
+        }
+        .body()
+    };
+    chain.fails(COUNCIL, approve(2, true), "not_script");
+    chain.ok(COUNCIL, approve(1, true));
+    chain.ok(COUNCIL, Gov::HandOver.body());
+    // TEA has most of the WMALL, but 50 of a weight of 110.
+    [(TEA, 2500), (NOODLE, 1225), (BROKER, 625)]
+        .into_iter()
+        .for_each(|(who, whole)| chain.ok(who, lock(whole)));
+    let poll = |electorate| {
+        let motion = Motion {
+            electorate,
+            ..Motion::new("title", "", Vec::new()).unwrap()
+        };
+        Gov::ProposePoll {
+            motion,
+            script: 1,
+            options: texts(&["甲", "b", "c"]),
+        }
+        .body()
+    };
+    let cast = |proposal, ballot: &str| {
+        Gov::Cast {
+            proposal,
+            ballot: ballot.into(),
+        }
+        .body()
+    };
+    chain.fails(TEA, poll(Electorate::Seats), "out_of_bounds");
+    (0..3).for_each(|_| chain.ok(TEA, poll(Electorate::Weight)));
+    chain.fails(TEA, vote(1, true), "wrong_ballot");
+    chain.fails(TEA, cast(1, "4"), "contract_rejected");
+    for (who, proposal, ballot) in [
+        (TEA, 1, "3"),
+        (TEA, 1, "2"),
+        (NOODLE, 1, "1"),
+        (BROKER, 1, "3，1"),
+        (TEA, 2, "2"),
+    ] {
+        chain.ok(who, cast(proposal, ballot));
+    }
+    chain.pass(10 * DAY);
+    let polls: Vec<(u64, gov::Poll)> = chain.ask("gov", json!({ "polls": { "from": 1 } }));
+    let results = polls
+        .iter()
+        .map(|(id, poll)| (chain.proposal(*id).stage, poll.turnout, poll.winner));
+    assert_eq!(
+        Vec::from_iter(results),
+        [
+            (Stage::Executed, 110, Some(1)),
+            (Stage::Rejected, 50, Some(2)),
+            (Stage::Rejected, 0, None)
+        ]
+    );
+
+    let before = chain.has(TEA, WMALL);
+    chain.ok(TEA, poll(Electorate::Weight));
+    chain.resolve(vec![approve(1, false)], &SEATS[..3]);
+    chain.fails(TEA, poll(Electorate::Weight), "script_not_approved");
+    chain.pass(10 * DAY);
+    assert_eq!(
+        (chain.proposal(4).stage, chain.has(TEA, WMALL)),
+        (Stage::Failed, before)
+    );
+}
+
+#[test]
+fn ranked_choice_counts_the_most_ballots_within_its_limit() {
+    let mut chain = Chain::listed(&[TEA]).upgraded();
+    chain.ok(TEA, deploy(code!("ranked-choice"), &[]));
+    chain.ok(
+        COUNCIL,
+        Contracts::SetApproved {
+            contract: 1,
+            is_approved: true,
+        }
+        .body(),
+    );
+    chain.ok(COUNCIL, Gov::HandOver.body());
+    let options = Vec::from_iter((1..=9).map(|number| number.to_string()));
+    let motion = Motion::new("title", "", Vec::new()).unwrap();
+    chain.ok(
+        TEA,
+        Gov::ProposePoll {
+            motion,
+            script: 1,
+            options: options.clone(),
+        }
+        .body(),
+    );
+    let ballots = wmall_ledger::Table::<Position, (u64, String)>::new(16, "poll-ballots");
+    for place in 0..1000 {
+        let ballot = [&options[place % 9..], &options[..place % 9]]
+            .concat()
+            .join("，");
+        chain.state.insert(
+            ballots.key(&Position(1 << 64 | place as u128)),
+            encode(&(31_623u64, ballot)),
+        );
+    }
+    let poll = gov::Poll {
+        script: 1,
+        options,
+        ballots: 1000,
+        turnout: 1,
+        winner: None,
+    };
+    chain
+        .state
+        .insert(gov::POLLS.key(&Position(1)), encode(&poll));
+    chain.pass(8 * DAY);
+    assert_eq!(
+        Reader(&chain.state)
+            .get(&gov::POLLS, &Position(1))
+            .unwrap()
+            .unwrap()
+            .winner,
+        Some(3)
+    );
+}

@@ -1,0 +1,98 @@
+//! Checks statements against the balance histories in the state, for random transfers, issues, burns,
+//! scheduled transfers and fees.
+
+use wmall_ledger::Holding;
+
+use crate::tests::*;
+use crate::{BadStatement, Change, Statement};
+
+/// The block's time, the transaction, and the code and fee of its receipt.
+type Served = (Time, Transaction, (u16, u64));
+
+/// Returns an account's holding of points in `state`, or an empty holding.
+fn holding(state: &BTreeMap<Key, Vec<u8>>, of: &AccountId) -> Holding {
+    let none = Holding {
+        asset: POINTS,
+        balance: 0,
+        entries: 0,
+        head: [0; 32],
+    };
+    state
+        .get(&holding_key(of, POINTS))
+        .map_or(none, |bytes| wmall_ledger::decode(bytes).unwrap())
+}
+
+fn statement(
+    chain: &Chain,
+    of: &AccountId,
+    served: impl IntoIterator<Item = Served>,
+) -> Result<Vec<Change>, BadStatement> {
+    let first = holding(&genesis(FEES).state().unwrap(), of);
+    let mut statement = Statement::new(*of, POINTS, first);
+    for (time, transaction, receipt) in served {
+        if crate::accounts(&transaction.unsigned).contains(of) {
+            statement.add(time, &transaction, receipt)?;
+        }
+    }
+    statement.finish(Time(chain.now + chain.sequence), &holding(&chain.state, of))
+}
+
+const FEES: FeeRule = FeeRule {
+    asset: POINTS,
+    base: 1,
+    per_byte: 0,
+    per_leaf: 2,
+};
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(200))]
+
+    /// Each account's statement matches its history in the state. It fails if a transaction is omitted or a
+    /// fee is misreported.
+    #[test]
+    fn a_statement_is_complete_or_refused(
+        acts in proptest::collection::vec((0u8..10, 0u8..12, 0u64..400, 0u8..9), 1..50),
+        spoilt in any::<prop::sample::Index>(),
+    ) {
+        let mut chain = Chain::new(FEES);
+let mut served = Vec::new();
+        let mut nonces = BTreeMap::<u8, u64>::new();
+        for block in acts.chunks(5) {
+            let now = chain.now + chain.sequence + 1;
+            let transactions: Vec<_> = block.iter().map(|&(from, to, units, kind)| {
+                let to = account(to);
+                let body = match kind {
+                    0 => Act::Issue { asset: POINTS, to, units },
+                    1 => Act::Burn { asset: POINTS, units },
+                    2 | 3 => Act::Schedule { asset: POINTS, to, units, at_ms: now + units % 5 },
+                    4 => Act::Transfer { asset: POINTS, outputs: vec![(to, units), (account(from), 1), (to, 2)] },
+                    _ => Act::Transfer { asset: POINTS, outputs: vec![(to, units)] },
+                };
+                let nonce = nonces.entry(from).or_default();
+                *nonce += 1;
+                let act = Unsigned { max_fee: 50, ..chain.act(from, *nonce - 1, body.body()) };
+                signed(act, &[from])
+            }).collect();
+            let done = chain.run(transactions.clone());
+            for (transaction, outcome) in transactions.into_iter().zip(done.outcomes) {
+                if let Outcome::Done(Receipt { code, fee, .. }) = outcome {
+                    served.push((Time(now), transaction, (code, fee)));
+                }
+            }
+        }
+        for who in (0..12).map(account) {
+            let changes = statement(&chain, &who, served.clone()).unwrap();
+            prop_assert!(changes.windows(2).all(|pair| pair[0].balance == pair[1].before));
+            prop_assert_eq!(changes.last().map_or(chain.balance(&who), |c| c.balance), chain.balance(&who));
+        }
+        if !served.is_empty() {
+            let at = spoilt.index(served.len());
+            let payer = served[at].1.unsigned.sender;
+            let mut dearer = served.clone();
+            dearer[at].2.1 += 1;
+            prop_assert!(statement(&chain, &payer, dearer).is_err());
+            served.remove(at);
+            prop_assert!(statement(&chain, &payer, served).is_err());
+        }
+    }
+}

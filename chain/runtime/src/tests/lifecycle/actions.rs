@@ -1,0 +1,530 @@
+//! Builds valid actions from the state. A frozen party's key keeps trying them.
+
+use wmall_ledger::HOLDS;
+
+use super::*;
+use crate::bills::{Act as Bills, Bill, Refund};
+use crate::credentials::{Allowance, PurposeTerms};
+use crate::exchange::RATES;
+use crate::mall::{Act as Mall, ORDERS, Order, OrderState, Purchase, Step, Target};
+use crate::payments::{Act as Payments, Note};
+use crate::reserve::WITHDRAWALS;
+use crate::tests::extensions::contracts::{call, send};
+use crate::tests::fixtures::shops::{
+    bid, object, open_shop, order, purchase, ruling, send_back, ship, step,
+};
+
+pub(super) struct Deed {
+    pub(super) sender: u8,
+    pub(super) body: Body,
+    /// The parties besides the sender of a duty. The duty must succeed unless one of them is frozen.
+    duty_among: Option<Vec<u8>>,
+}
+
+pub(super) fn by(sender: u8, body: Body) -> Option<Deed> {
+    Some(Deed {
+        sender,
+        body,
+        duty_among: None,
+    })
+}
+
+pub(super) fn duty(sender: u8, body: Body, others: &[AccountId]) -> Option<Deed> {
+    Some(Deed {
+        sender,
+        body,
+        duty_among: Some(others.iter().map(party).collect()),
+    })
+}
+
+pub(super) fn party(id: &AccountId) -> u8 {
+    PARTIES
+        .into_iter()
+        .find(|who| account(*who) == *id)
+        .unwrap()
+}
+
+/// Builds an action, for the given party if the state leaves a choice.
+pub(super) type Build = fn(&mut World, u8) -> Option<Deed>;
+
+pub(super) const KINDS: &[(&str, Build)] = &[
+    ("transfer", |world, who| {
+        by(who, give(world.other(who), POINT, 1000))
+    }),
+    ("transfer points", |world, who| {
+        let (merchant, units) = world.points_of(who)?;
+        by(who, give(world.other(who), asset(merchant), units))
+    }),
+    ("transfer to the treasury", |world, who| {
+        by(who, give(world.module_account(), POINT, 1))
+    }),
+    ("schedule", |world, who| {
+        by(who, world.schedule(who, POINT, 2000))
+    }),
+    ("schedule points", |world, who| {
+        let (merchant, units) = world.points_of(who)?;
+        by(who, world.schedule(who, asset(merchant), units))
+    }),
+    ("hold", |world, who| by(who, hold(world.other(who)))),
+    ("capture", |world, _| {
+        let (hold, terms) = world.open_hold()?;
+        duty(
+            party(&terms.payee),
+            Payments::Capture { hold, units: 500 }.body(),
+            &[terms.payer],
+        )
+    }),
+    ("void", |world, _| {
+        let (hold, terms) = world.open_hold()?;
+        duty(party(&terms.payee), Payments::Void { hold }.body(), &[])
+    }),
+    ("award", |world, who| {
+        let merchant = world.merchant();
+        by(merchant, world.award(merchant, who, 3000))
+    }),
+    ("reverse", |world, _| {
+        let (merchant, sale) = world.pick(&world.awards.clone())?;
+        by(
+            merchant,
+            record(
+                merchant,
+                &world.reference(),
+                Change::Reverse {
+                    sale,
+                    units: Some(10),
+                },
+            ),
+        )
+    }),
+    ("buy", |world, who| by(who, buy(world.merchant(), 500))),
+    ("sell", |world, who| {
+        let (merchant, units) = world.points_of(who)?;
+        by(who, sell(merchant, units.min(200)))
+    }),
+    ("mint", |world, who| {
+        let (merchant, units) = world.points_of(who)?;
+        by(who, mint(merchant, units.min(10)))
+    }),
+    ("post rate", |world, _| {
+        let merchant = world.merchant();
+        let percent = world.pick(&[85, 100, 115])?;
+        by(
+            merchant,
+            set_rate(merchant, world.price(merchant) * percent / 100, 80 * DAY),
+        )
+    }),
+    ("deposit", |world, _| {
+        let merchant = world.merchant();
+        by(merchant, deposit(merchant, 100_000))
+    }),
+    ("take excess", |world, _| {
+        let merchant = world.merchant();
+        by(merchant, take_excess(merchant, 20_000))
+    }),
+    ("attest", |world, who| {
+        by(
+            world.pick(&GATEWAYS)?,
+            attest(who, FUNDS, &world.reference()),
+        )
+    }),
+    ("withdraw", |world, who| by(who, world.withdrawal(10_000))),
+    ("pay withdrawal", |world, _| {
+        let (gateway, open) = world.open_withdrawal()?;
+        world.is_active(gateway).then_some(())?;
+        duty(
+            gateway,
+            Reserve::Pay {
+                withdrawal: open.id,
+            }
+            .body(),
+            &[open.holder],
+        )
+    }),
+    ("decline withdrawal", |world, _| {
+        let (gateway, open) = world.open_withdrawal()?;
+        duty(
+            gateway,
+            Reserve::Decline {
+                withdrawal: open.id,
+            }
+            .body(),
+            &[],
+        )
+    }),
+    ("open shop", |world, _| by(world.merchant(), open_shop())),
+    ("order", |world, who| by(who, place_order(world.merchant()))),
+    ("accept", |world, _| {
+        world.shop_step(&[OrderState::Placed], Step::Accept)
+    }),
+    ("ship", |world, _| {
+        world.shop_step(&[OrderState::Accepted], ship())
+    }),
+    ("receive", |world, _| {
+        world.buyer_step(&[OrderState::Shipped], Step::Receive)
+    }),
+    ("return", |world, _| {
+        world.buyer_step(&[OrderState::Received], send_back(&[("pot", 1)]))
+    }),
+    ("refund return", |world, _| {
+        world.shop_step(&[OrderState::Returning], Step::Refund { restock: true })
+    }),
+    ("dispute", |world, _| {
+        world.buyer_step(&[OrderState::Shipped, OrderState::Received], object())
+    }),
+    ("rule", |world, _| {
+        let order = world.order_in(&[OrderState::Disputed])?;
+        duty(
+            ARBITER,
+            step(order.id, ruling(order.kept() / 2, 0)),
+            &[order.buyer, order.merchant],
+        )
+    }),
+    ("close", |world, _| {
+        world.buyer_step(&[OrderState::Shipped, OrderState::Received], Step::Close)
+    }),
+    ("refund open order", |world, _| {
+        world.refund_order(&[OrderState::Accepted, OrderState::Shipped])
+    }),
+    ("refund closed order", |world, _| {
+        world.refund_order(&[OrderState::Closed])
+    }),
+    ("pay bill", |world, who| {
+        let bill = Bill {
+            merchant: account(world.merchant()),
+            reference: world.reference(),
+            units: 20,
+            in_points: world.below(2) == 0,
+        };
+        by(
+            who,
+            Bills::Pay {
+                bill,
+                convert: Vec::new(),
+                until_ms: u64::MAX,
+            }
+            .body(),
+        )
+    }),
+    ("refund bill", |world, _| {
+        let bill = world.pick(&world.paid_bills.clone())?;
+        by(
+            party(&bill.merchant),
+            Mall::RefundBill {
+                bill,
+                refund: partial_refund(),
+            }
+            .body(),
+        )
+    }),
+    ("bid for WMALL", |_, who| {
+        by(who, place(terms(Side::Buy, 100, 101)))
+    }),
+    ("offer WMALL", |_, who| {
+        by(who, place(terms(Side::Sell, 100, 100)))
+    }),
+    ("offer points", |world, who| {
+        let (merchant, units) = world.points_of(who)?;
+        let price = world.price(merchant) * 1000;
+        by(
+            who,
+            place(Terms {
+                asset: asset(merchant),
+                units,
+                price,
+                ..terms(Side::Sell, 0, 0)
+            }),
+        )
+    }),
+    ("lock", |world, _| {
+        by(world.pick(&MEMBERS)?, lock(world.below(1000) as u64))
+    }),
+    ("advertise", |world, _| {
+        let merchant = world.merchant();
+        by(
+            merchant,
+            bid(
+                merchant,
+                &Target::Keyword(world.reference()),
+                "pot",
+                2 * ONE_WMALL,
+            ),
+        )
+    }),
+    ("open budget", |world, who| by(who, world.budget())),
+    ("pay contract", |world, _| {
+        by(
+            world.merchant(),
+            send(call(1, "fund", &[], 100), 80_000, ""),
+        )
+    }),
+    ("shield", World::shield),
+    ("pay hidden", World::pay_hidden),
+    ("unshield", World::unshield),
+    ("send to channel", World::send_to_channel),
+    ("deliver to channel", |world, _| {
+        world.settle_with_channel(true)
+    }),
+    ("refund from channel", |world, _| {
+        world.settle_with_channel(false)
+    }),
+    ("return from channel", World::return_from_channel),
+    ("send to EVM", World::send_to_evm),
+    ("mint on EVM", World::mint_on_evm),
+    ("expire on EVM", World::expire_on_evm),
+    ("burn on EVM", World::burn_on_evm),
+    ("propose", World::propose_text),
+    ("stand", World::stand),
+    ("close position", |world, who| {
+        let actions = Vec::from_iter(
+            world
+                .positions(who)
+                .into_iter()
+                .filter_map(|position| position.action),
+        );
+        let action = world.pick(&actions).filter(|action| action.module != 24)?;
+        by(who, action.body())
+    }),
+];
+
+pub(super) fn hold(to: AccountId) -> Body {
+    Payments::Hold {
+        asset: POINT,
+        to,
+        units: 3000,
+        duration_ms: 9 * DAY,
+        note: Note::default(),
+    }
+    .body()
+}
+
+pub(super) fn place_order(merchant: u8) -> Body {
+    order(Purchase {
+        merchant: account(merchant),
+        ..purchase(&[("pot", 3)])
+    })
+}
+
+fn partial_refund() -> Refund {
+    Refund {
+        units: Some(5),
+        ..Refund::default()
+    }
+}
+
+impl World {
+    fn merchant(&mut self) -> u8 {
+        self.pick(&MERCHANTS).unwrap()
+    }
+
+    fn other(&mut self, who: u8) -> AccountId {
+        account(
+            self.pick(&Vec::from_iter(
+                PARTIES.into_iter().filter(|other| *other != who),
+            ))
+            .unwrap(),
+        )
+    }
+
+    /// Returns the treasury, or else any account for which no key signs.
+    fn module_account(&mut self) -> AccountId {
+        let all = Vec::from_iter(
+            crate::modules::accounts::all()
+                .into_iter()
+                .map(|(id, _)| id),
+        );
+        let is_stray = self.below(2) == 0 && self.chain.version() == self.last_protocol;
+        if is_stray {
+            self.pick(&all).unwrap()
+        } else {
+            treasury()
+        }
+    }
+
+    pub(super) fn price(&self, merchant: u8) -> u64 {
+        let rate = self
+            .state()
+            .get(&RATES, &account(merchant))
+            .unwrap()
+            .unwrap();
+        rate.at(self.chain.time()).price
+    }
+
+    /// Returns a merchant, and half of the party's points of it.
+    fn points_of(&mut self, who: u8) -> Option<(u8, u64)> {
+        let all = MERCHANTS.map(|merchant| (merchant, self.chain.has(who, asset(merchant)) / 2));
+        self.pick(&Vec::from_iter(
+            all.into_iter().filter(|(_, units)| *units > 10),
+        ))
+    }
+
+    pub(super) fn schedule(&mut self, who: u8, asset: AssetId, units: u64) -> Body {
+        let at_ms = self.chain.time() + self.pick(&[HOUR, 2 * DAY, 9 * DAY]).unwrap();
+        Act::Schedule {
+            asset,
+            to: self.other(who),
+            units,
+            at_ms,
+        }
+        .body()
+    }
+
+    pub(super) fn award(&mut self, merchant: u8, to: u8, units: u64) -> Body {
+        award(merchant, &self.reference(), wallet(to), units)
+    }
+
+    pub(super) fn withdrawal(&mut self, units: u64) -> Body {
+        let gateway = account(self.pick(&GATEWAYS).unwrap());
+        Reserve::Withdraw {
+            gateway,
+            units,
+            reference: self.reference(),
+        }
+        .body()
+    }
+
+    pub(super) fn budget(&mut self) -> Body {
+        let terms = PurposeTerms {
+            issuer: account(ARBITER),
+            requires: vec![None],
+            until_ms: self.chain.time() + 20 * DAY,
+            options: Vec::new(),
+            allowance: Some(Allowance {
+                asset: POINT,
+                units: 10,
+                budget: 1000,
+            }),
+        };
+        Credentials::Open {
+            name: self.reference(),
+            terms,
+        }
+        .body()
+    }
+
+    fn open_hold(&mut self) -> Option<(u64, wmall_ledger::HoldTerms)> {
+        let all = self
+            .state()
+            .scan(&HOLDS, 0..=u128::MAX, usize::MAX)
+            .unwrap();
+        let (Position(id), hold) = self.pick(&Vec::from_iter(
+            all.into_iter().filter(|(_, hold)| hold.module == 7),
+        ))?;
+        Some((id as u64, hold.terms))
+    }
+
+    fn open_withdrawal(&mut self) -> Option<(u8, crate::reserve::Withdrawal)> {
+        let (at, open) = self.pick(
+            &self
+                .state()
+                .scan(&WITHDRAWALS, 0..=u128::MAX, usize::MAX)
+                .unwrap(),
+        )?;
+        let gateway = GATEWAYS
+            .into_iter()
+            .find(|who| u128::from(self.member(*who).id) == at.0 >> 96)?;
+        Some((gateway, open))
+    }
+
+    pub(super) fn orders_in(&self, states: &[OrderState]) -> Vec<Order> {
+        let all = self
+            .state()
+            .scan(&ORDERS, 0..=u128::MAX, usize::MAX)
+            .unwrap();
+        all.into_iter()
+            .map(|(_, order)| order)
+            .filter(|order| states.contains(&order.state))
+            .collect()
+    }
+
+    fn order_in(&mut self, states: &[OrderState]) -> Option<Order> {
+        self.pick(&self.orders_in(states))
+    }
+
+    fn shop_step(&mut self, states: &[OrderState], next: Step) -> Option<Deed> {
+        let order = self.order_in(states)?;
+        duty(party(&order.merchant), step(order.id, next), &[order.buyer])
+    }
+
+    fn buyer_step(&mut self, states: &[OrderState], next: Step) -> Option<Deed> {
+        let order = self.order_in(states)?;
+        by(party(&order.buyer), step(order.id, next))
+    }
+
+    fn refund_order(&mut self, states: &[OrderState]) -> Option<Deed> {
+        let order = self.order_in(states)?;
+        by(
+            party(&order.merchant),
+            Mall::Refund {
+                order: order.id,
+                refund: partial_refund(),
+            }
+            .body(),
+        )
+    }
+
+    /// Takes an action, most often of a kind that has rarely succeeded or that prepares such a kind.
+    pub(super) fn act(&mut self) {
+        for _ in 0..20 {
+            let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
+            let successes =
+                |(kind, _): &(&str, Build)| self.successes.get(kind).copied().unwrap_or(0);
+            let (kind, build) = match drawn.into_iter().min_by_key(successes).unwrap() {
+                // Many kinds use up an order, a hold, a withdrawal, a transfer or a note.
+                _ if self.below(3) == 0 => {
+                    let preparation = self
+                        .pick(&[
+                            "order",
+                            "accept",
+                            "ship",
+                            "receive",
+                            "return",
+                            "hold",
+                            "withdraw",
+                            "send to channel",
+                            "shield",
+                        ])
+                        .unwrap();
+                    *KINDS.iter().find(|(kind, _)| *kind == preparation).unwrap()
+                }
+                rarest => rarest,
+            };
+
+            let who = self.pick(&PARTIES).unwrap();
+            let deed = build(self, who)
+                .filter(|deed| crate::check(&deed.body, self.chain.version()).is_ok());
+            // Protocol 4 lets a new key pay during the freeze, by design.
+            let is_trusted = |deed: &Deed| {
+                self.frozen
+                    .get(&deed.sender)
+                    .is_some_and(|freeze| freeze.has_new_key)
+            };
+            if let Some(deed) = deed.filter(|deed| self.chain.version() > 4 || !is_trusted(deed)) {
+                return self.take(kind, deed);
+            }
+        }
+    }
+
+    fn take(
+        &mut self,
+        kind: &'static str,
+        Deed {
+            sender,
+            body,
+            duty_among,
+        }: Deed,
+    ) {
+        let result = self.send(sender, body.clone());
+        if result == "ok" {
+            self.count(kind);
+            return self.check_success(sender, &body);
+        }
+
+        let is_free = |who: &u8| !self.frozen.contains_key(who);
+        if is_free(&sender) && duty_among.is_some_and(|others| others.iter().all(is_free)) {
+            self.violate(
+                Violation::DutyRejected,
+                format!("{kind} by {sender}: {result}"),
+            );
+        }
+    }
+}

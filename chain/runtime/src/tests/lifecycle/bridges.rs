@@ -1,0 +1,179 @@
+//! The bridges to a channel and to an EVM chain. The model plays the far side of both.
+
+use super::actions::{Deed, by, duty};
+use super::*;
+use crate::channels::{Act as Channels, CLAIMED, OUTBOX, PEERS, Side as BridgeSide, Transfer};
+use crate::evm::{Act as Evm, Attestation, EvmAddress, OpenTransfer};
+use crate::tests::extensions::evm::{HONEST, TOKEN, appoint, expired, mandate};
+use crate::tests::ledger::light_client::certify;
+use crate::tests::privacy::channels::{other, send};
+
+/// The account that relays the channel's proofs.
+const RELAY: u8 = ARBITER;
+const UNITS: u64 = 4;
+
+fn channel() -> Chain {
+    other(1)
+}
+
+pub(super) fn connect(chain: &mut Chain) {
+    let connect = Channels::Connect {
+        peer: channel().id.0.0,
+        epoch: 0,
+        validators: SEATS.map(public).into(),
+        side: BridgeSide::Lock { asset: POINT },
+    };
+    chain.ok(COUNCIL, connect.body());
+
+    let mandate = mandate(1, &[50, 51, 52, 53]);
+    chain.ok(COUNCIL, appoint(mandate.clone()));
+    chain.attest(
+        &HONEST,
+        &[Attestation::Installed {
+            token: TOKEN,
+            mandate,
+        }],
+    );
+}
+
+/// Builds a certified channel state at `at_ms` that contains `entry`, and returns a proof for each of `keys`.
+fn channel_proofs(entry: Option<(Key, Vec<u8>)>, at_ms: u64, keys: &[Key]) -> Vec<Vec<u8>> {
+    let mut channel = channel();
+    channel.now = at_ms;
+    let done = channel.run(Vec::new());
+    channel.state.extend(entry);
+
+    let certified = certify(&channel, &done, &SEATS);
+    let leaves = Vec::from_iter(channel.state.clone());
+    keys.iter()
+        .map(|key| encode(&(&certified, prove_key(&leaves, key))))
+        .collect()
+}
+
+impl World {
+    fn outbox(&self) -> Vec<Transfer> {
+        let all = self
+            .state()
+            .scan(&OUTBOX, 0..=u128::MAX, usize::MAX)
+            .unwrap();
+        all.into_iter().map(|(_, transfer)| transfer).collect()
+    }
+
+    /// Returns what a party has sent to the channel, which can claim it without asking this chain.
+    pub(super) fn units_sent_to_channel(&self, who: u8) -> u64 {
+        let own = self
+            .outbox()
+            .into_iter()
+            .filter(|transfer| transfer.from == account(who));
+        own.map(|transfer| transfer.units).sum()
+    }
+
+    /// Returns the ids that this chain has had, oldest first.
+    fn chain_ids(&self) -> Vec<[u8; 32]> {
+        let earlier = self.state().get(&wmall_ledger::PREDECESSORS, &()).unwrap();
+        earlier
+            .into_iter()
+            .flatten()
+            .chain([self.chain.id.0.0])
+            .collect()
+    }
+
+    pub(super) fn send_to_channel(&mut self, who: u8) -> Option<Deed> {
+        by(who, send(channel().id, who, UNITS, HOUR))
+    }
+
+    pub(super) fn settle_with_channel(&mut self, is_claimed: bool) -> Option<Deed> {
+        let Transfer {
+            id, deadline_ms, ..
+        } = self.pick(&self.outbox())?;
+        let keys = Vec::from_iter(
+            self.chain_ids()
+                .into_iter()
+                .map(|own| CLAIMED.key(&(own, id))),
+        );
+
+        let claim = is_claimed.then(|| (keys[0], Vec::new()));
+        let proofs = channel_proofs(claim, deadline_ms, &keys);
+        let proof = match &proofs[..] {
+            [only] => only.clone(),
+            _ => encode(&proofs),
+        };
+        duty(RELAY, Channels::Settle { id, proof }.body(), &[])
+    }
+
+    pub(super) fn return_from_channel(&mut self, who: u8) -> Option<Deed> {
+        let peer = channel().id.0.0;
+        let locked = self.state().get(&PEERS, &peer).unwrap()?.locked;
+        (locked > self.outbox().len() as u64 * UNITS).then_some(())?;
+
+        self.last_reference += 1;
+        let id = self.last_reference;
+        let transfer = Transfer {
+            id,
+            peer: self.chain_ids()[0],
+            from: account(who),
+            to: account(who),
+            units: UNITS,
+            is_return: true,
+            deadline_ms: self.chain.time() + HOUR,
+        };
+
+        let key = OUTBOX.key(&Position(id.into()));
+        let proof =
+            channel_proofs(Some((key, encode(&transfer))), self.chain.time(), &[key]).remove(0);
+        duty(RELAY, Channels::Claim { peer, id, proof }.body(), &[])
+    }
+
+    pub(super) fn send_to_evm(&mut self, who: u8) -> Option<Deed> {
+        let send = Evm::Send {
+            to: EvmAddress([1; 20]),
+            units: UNITS,
+            timeout_s: 7 * 86_400,
+            reference: self.reference(),
+        };
+        by(who, send.body())
+    }
+
+    fn evm_transfers(&self) -> Vec<OpenTransfer> {
+        self.chain.ask("evm", json!({ "open": { "from": 0 } }))
+    }
+
+    /// Sends all votes of a quorum but the last, which it returns.
+    fn by_quorum(&mut self, attestation: Attestation) -> Option<Deed> {
+        let body = Evm::Attest(vec![attestation]).body();
+        for signer in &HONEST[1..] {
+            self.must(*signer, body.clone());
+        }
+        duty(HONEST[0], body, &[])
+    }
+
+    /// Has the signers approve the newest transfer. The token mints it if the ledger has kept their signatures.
+    pub(super) fn mint_on_evm(&mut self, _: u8) -> Option<Deed> {
+        let transfer = self.evm_transfers().pop()?.transfer.id;
+        let last = self.by_quorum(Attestation::Approve {
+            transfer,
+            signature: vec![0; 65],
+        })?;
+        self.must(last.sender, last.body);
+
+        (self.evm_transfers().pop()?.votes.len() == HONEST.len()).then_some(())?;
+        self.by_quorum(Attestation::Minted { transfer })
+    }
+
+    pub(super) fn expire_on_evm(&mut self, _: u8) -> Option<Deed> {
+        let transfer = self.evm_transfers().into_iter().next()?.transfer;
+        self.by_quorum(expired(transfer.id, transfer.deadline_s + 1))
+    }
+
+    pub(super) fn burn_on_evm(&mut self, who: u8) -> Option<Deed> {
+        let bridge = self.chain.bridge();
+        let number = bridge.next_burn;
+        (number * UNITS < bridge.minted).then_some(())?;
+
+        self.by_quorum(Attestation::Burnt {
+            number,
+            to: account(who),
+            units: UNITS,
+        })
+    }
+}

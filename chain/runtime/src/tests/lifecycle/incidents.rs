@@ -1,0 +1,318 @@
+//! Changes of keys, membership and the chain itself, each as its guide describes it.
+
+use super::actions::{hold, place_order};
+use super::*;
+use crate::mall::{OrderState, Step};
+use crate::recovery::Act as Recovery;
+
+/// Returns `None` if the incident cannot happen to this member now.
+type Incident = fn(&mut World, u8) -> Option<()>;
+
+pub(super) const KINDS: &[(&str, Incident)] = &[
+    ("rotate", World::rotate),
+    ("replace member secret", World::replace_secret),
+    ("steal and suspend", World::steal),
+    ("recover", World::recover),
+    ("resume", World::resume),
+    ("leave", World::leave),
+    ("revoke", World::revoke),
+    ("admit again", World::admit_again),
+    ("successor", World::successor),
+];
+
+impl World {
+    pub(super) fn incident(&mut self) {
+        for _ in 0..20 {
+            let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
+            let (kind, incident) = drawn
+                .into_iter()
+                .min_by_key(|(kind, _)| self.successes.get(kind))
+                .unwrap();
+            let who = self.pick(&MEMBERS).unwrap();
+            if incident(self, who).is_some() {
+                self.reopen_shops();
+                return self.count(kind);
+            }
+        }
+    }
+
+    /// Upgrades with a frozen member. The earlier protocol may already have broken its promises.
+    pub(super) fn upgrade(&mut self) {
+        while self.chain.version() < self.last_protocol {
+            self.must(
+                COUNCIL,
+                self.chain.upgrade(self.chain.version() + 1, &SEATS).body(),
+            );
+            self.pass(1);
+            self.violations.clear();
+            self.stolen_awards.clear();
+
+            let memberships = Vec::from_iter(self.frozen.keys().map(|who| self.membership(*who)));
+            for (freeze, membership) in self.frozen.values_mut().zip(memberships) {
+                freeze.membership = membership;
+            }
+        }
+    }
+
+    fn reopen_shops(&mut self) {
+        for merchant in MERCHANTS {
+            if self.is_active(merchant) {
+                self.send(merchant, crate::tests::fixtures::shops::open_shop());
+            }
+        }
+    }
+
+    fn new_key(&mut self) -> u8 {
+        self.last_key += 1;
+        self.last_key
+    }
+
+    fn rotate(&mut self, who: u8) -> Option<()> {
+        (!self.frozen.contains_key(&who)).then_some(())?;
+        let key = self.new_key();
+
+        self.must(
+            who,
+            Recovery::Rotate {
+                key: public(key),
+                reader_key: [9; 32],
+                address_key: [9; 32],
+            }
+            .body(),
+        );
+        self.keys.insert(who, key);
+        Some(())
+    }
+
+    /// The member's record apart from a freeze, its staff, and their permits.
+    fn membership(&self, who: u8) -> Value {
+        let member = self.member(who);
+        let staff: Vec<crate::members::Staff> = self
+            .chain
+            .ask("members", json!({ "all_staff": account(who) }));
+        let rights = Vec::from_iter(staff.iter().map(|staff| (staff.account, staff.right)));
+        json!([member.status == Status::Revoked, member.roles, rights])
+    }
+
+    fn steal(&mut self, who: u8) -> Option<()> {
+        self.frozen.is_empty().then_some(())?;
+
+        let thefts = [
+            hold(account(ACCOMPLICE)),
+            self.schedule(who, POINT, 5000),
+            self.withdrawal(30_000),
+            self.budget(),
+            self.send_to_evm(who)?.body,
+            place(terms(Side::Sell, 100, 5000)),
+        ];
+        for body in thefts {
+            self.send(who, body);
+        }
+
+        let shop = if who == NOODLE { TEA } else { NOODLE };
+        if self.send(who, place_order(shop)) == "ok" {
+            let order = self.orders_in(&[OrderState::Placed]).pop()?;
+            self.send(
+                shop,
+                crate::tests::fixtures::shops::step(order.id, Step::Accept),
+            );
+        }
+        if MERCHANTS.contains(&who) {
+            let debt = self.chain.card(who, wallet(ACCOMPLICE)).debt;
+            let body = self.award(who, ACCOMPLICE, 100_000);
+            if self.send(who, body) == "ok" {
+                self.stolen_awards
+                    .insert(who, (format!("r{}", self.last_reference), debt));
+            }
+        }
+
+        let membership = self.membership(who);
+        self.must(COUNCIL, set_status(who, Status::Suspended));
+        self.frozen.insert(
+            who,
+            Freeze {
+                membership,
+                has_new_key: false,
+            },
+        );
+
+        if MERCHANTS.contains(&who) {
+            self.send(ACCOMPLICE, give(account(BOB), asset(who), 100_000));
+        }
+        Some(())
+    }
+
+    /// Replaces the key of a frozen member, and undoes all that the thief has left open.
+    fn recover(&mut self, who: u8) -> Option<()> {
+        self.frozen.get(&who).filter(|freeze| !freeze.has_new_key)?;
+        let key = self.new_key();
+
+        self.must(
+            COUNCIL,
+            Recovery::Recover {
+                account: account(who),
+                key: public(key),
+            }
+            .body(),
+        );
+        self.pass(2 * MINUTE);
+        self.keys.insert(who, key);
+        self.frozen.get_mut(&who)?.has_new_key = true;
+
+        if let Some((sale, before)) = self.stolen_awards.remove(&who) {
+            let reversal = record(
+                who,
+                &self.reference(),
+                Change::Reverse { sale, units: None },
+            );
+            if self.send(who, reversal) != "ok"
+                || self.chain.card(who, wallet(ACCOMPLICE)).debt > before
+            {
+                self.violate(Violation::TheftNotUndone, "an award");
+            }
+        }
+
+        // The points of a frozen merchant stay where they are, and a shipped order needs its buyer or an arbiter.
+        let undoable = self
+            .positions(who)
+            .into_iter()
+            .filter(|position| position.is_outgoing && position.asset != asset(who.min(NOODLE)));
+        for position in Vec::from_iter(undoable) {
+            let Some(action) = &position.action else {
+                continue;
+            };
+            if crate::check(&action.body(), self.chain.version()).is_err()
+                || self.send(who, action.body()) != "ok"
+            {
+                self.violate(
+                    Violation::TheftNotUndone,
+                    position.description.render(&mut |_| None),
+                );
+            }
+        }
+        if self
+            .orders_in(&[OrderState::Placed, OrderState::Accepted])
+            .iter()
+            .any(|order| order.buyer == account(who))
+        {
+            self.violate(Violation::TheftNotUndone, "an order");
+        }
+        Some(())
+    }
+
+    pub(super) fn resume(&mut self, who: u8) -> Option<()> {
+        if !self.frozen.get(&who)?.has_new_key {
+            self.recover(who);
+        }
+        let freeze = self.frozen.remove(&who)?;
+
+        self.send(COUNCIL, set_status(who, Status::Active));
+        let state = self.state();
+        let staff: Vec<crate::members::Staff> = self
+            .chain
+            .ask("members", json!({ "all_staff": account(who) }));
+        let have_permits = staff.iter().all(|staff| {
+            state
+                .get(&wmall_ledger::PERMITS, &staff.account)
+                .unwrap()
+                .is_some()
+        });
+        if self.membership(who) != freeze.membership
+            || !have_permits
+            || self.chain.positions(who).is_frozen
+        {
+            self.violate(
+                Violation::ResumeChangedMembership,
+                format!("{} became {}", freeze.membership, self.membership(who)),
+            );
+        }
+
+        self.pass(1);
+        Some(())
+    }
+
+    fn may_lose(&self, who: u8) -> bool {
+        self.is_active(who)
+            && MEMBERS
+                .into_iter()
+                .all(|other| self.member(other).status != Status::Revoked)
+    }
+
+    /// Leaves at once if the ledger allows that, and otherwise after settling the debts that can be paid.
+    fn leave(&mut self, who: u8) -> Option<()> {
+        self.may_lose(who).then_some(())?;
+
+        if self.send(who, Membership::Leave.body()) != "ok" {
+            let debts = Vec::from_iter(
+                self.positions(who)
+                    .into_iter()
+                    .filter(|position| position.is_debt),
+            );
+            assert!(!debts.is_empty(), "a member without debts can leave");
+
+            if let Some(due_ms) = debts
+                .iter()
+                .filter_map(|debt| debt.due_ms)
+                .max()
+                .filter(|_| self.frozen.is_empty())
+            {
+                self.pass(due_ms - self.chain.time());
+            }
+            self.pay_debts(who);
+            (self.send(who, Membership::Leave.body()) == "ok").then_some(())?;
+        }
+        self.check_departure(who);
+        Some(())
+    }
+
+    fn pay_debts(&mut self, who: u8) {
+        for debt in self
+            .positions(who)
+            .into_iter()
+            .filter(|position| position.is_debt)
+        {
+            if let Some(action) = debt.action {
+                let funds = attest(who, debt.units, &self.reference());
+                self.send(GATEWAY, funds);
+                self.send(who, action.body());
+            }
+        }
+    }
+
+    fn revoke(&mut self, who: u8) -> Option<()> {
+        // Leaving succeeds less often, and needs the same opportunity.
+        let count = |kind| self.successes.get(kind).copied().unwrap_or(0);
+        (self.may_lose(who) && count("revoke") <= count("leave")).then_some(())?;
+        self.must(COUNCIL, set_status(who, Status::Revoked));
+
+        // A revoked member can be frozen too.
+        if self.below(2) == 0 && self.steal(who).is_some() {
+            self.count("steal and suspend");
+        }
+        if MERCHANTS.contains(&who) && self.frozen.is_empty() {
+            self.try_to_take_back(who);
+        }
+        Some(())
+    }
+
+    pub(super) fn admit_again(&mut self, who: u8) -> Option<()> {
+        (self.member(who).status == Status::Revoked && !self.frozen.contains_key(&who))
+            .then_some(())?;
+        self.must(COUNCIL, admit(who, self.member(who).roles[0]));
+        Some(())
+    }
+
+    fn successor(&mut self, _: u8) -> Option<()> {
+        self.check_statements();
+        let before = PARTIES.map(|who| self.chain.positions(who));
+
+        self.chain.succeed(20..24);
+        assert_eq!(PARTIES.map(|who| self.chain.positions(who)), before);
+        self.open_statements();
+
+        if self.chain.bridge().is_halted {
+            self.must(COUNCIL, crate::evm::Act::Halt { is_halted: false }.body());
+        }
+        Some(())
+    }
+}

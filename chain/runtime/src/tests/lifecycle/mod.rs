@@ -1,0 +1,400 @@
+//! A model of the parties' lives on a restricted chain: valid actions, among them a thief's, between
+//! key rotations, freezes, recoveries, departures, an upgrade, the handover and successors.
+
+mod actions;
+mod bridges;
+mod cards;
+mod checks;
+mod handover;
+mod incidents;
+mod notes;
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::Rng;
+use proptest::test_runner::{RngAlgorithm, TestRng};
+use wmall_ledger::{Holding, NEWEST_PROTOCOL, Receipt};
+
+use crate::credentials::{Act as Credentials, Issuer};
+use crate::tests::extensions::contracts::deploy_promotion;
+use crate::tests::fixtures::association::*;
+use crate::tests::fixtures::shops::{list, product};
+use crate::tests::fixtures::upgrades::{CAROL, DAVE};
+use crate::{OpenPosition, OpenPositions, Served};
+
+const SECOND_GATEWAY: u8 = DAVE;
+/// The thief's own account.
+const ACCOMPLICE: u8 = CAROL;
+const MERCHANTS: [u8; 2] = [TEA, NOODLE];
+const GATEWAYS: [u8; 2] = [GATEWAY, SECOND_GATEWAY];
+const MEMBERS: [u8; 4] = [TEA, NOODLE, GATEWAY, SECOND_GATEWAY];
+const PARTIES: [u8; 7] = [TEA, NOODLE, GATEWAY, SECOND_GATEWAY, ALICE, BOB, ACCOMPLICE];
+const FEE_ASSET: AssetId = AssetId(0);
+const STEPS: usize = 1800;
+/// How often each kind of action and of incident must succeed in a run.
+const MIN_SUCCESSES: usize = 3;
+
+/// A promise that the ledger has broken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Violation {
+    MoneyLeftFrozenParty,
+    FrozenPointsMoved,
+    TheftNotUndone,
+    ResumeChangedMembership,
+    DutyRejected,
+    GatewayLeftWithMoney,
+    MerchantLeftShort,
+    LeaverTookPointsBack,
+    LeaverTookStake,
+    PaymentCannotLeave,
+    CannotCashOut,
+    CardChanged,
+    CardsMerged,
+}
+
+struct Freeze {
+    /// The member and its staff as they were before.
+    membership: Value,
+    has_new_key: bool,
+}
+
+struct World {
+    chain: Chain,
+    random: TestRng,
+    /// The protocol to which the run upgrades.
+    last_protocol: u16,
+    /// The current key of each party that has replaced its first one.
+    keys: BTreeMap<u8, u8>,
+    last_key: u8,
+    frozen: BTreeMap<u8, Freeze>,
+    /// The sale that a thief has recorded for each merchant, and the thief's debt before it.
+    stolen_awards: BTreeMap<u8, (String, u64)>,
+    awards: Vec<(u8, String)>,
+    paid_bills: Vec<crate::bills::Bill>,
+    /// Each merchant's prices, with the time until which they were in force.
+    prices: Vec<(u8, u64, u64)>,
+    last_reference: u64,
+    /// How often each merchant has replaced its member secret.
+    secrets: BTreeMap<u8, u8>,
+    /// The opening of each hidden note, by its commitment.
+    notes: BTreeMap<[u8; 32], wmall_proofs::amount::Opening>,
+    /// Each party's POINT when the chain began, and all receipts since.
+    openings: BTreeMap<u8, Holding>,
+    history: Vec<(Time, Option<Transaction>, Receipt)>,
+    successes: BTreeMap<&'static str, usize>,
+    violations: BTreeMap<Violation, String>,
+}
+
+fn first_chain() -> Chain {
+    let mut chain = Chain::with_shops().upgraded();
+    for (name, value) in [
+        ("ledger.restricted", 1),
+        ("recovery.delay_s", 60),
+        ("gov.voting_s", 10),
+        ("gov.delay_s", 0),
+        ("gov.roll_call_s", 86_400),
+        ("gov.stake", 100 * ONE_WMALL),
+        ("mall.ad_income", 1),
+        ("mall.ad_period_s", 86_400),
+    ] {
+        chain = chain.with(name, value);
+    }
+
+    chain.ok(COUNCIL, admit(SECOND_GATEWAY, Role::Gateway));
+    for who in PARTIES {
+        chain.ok(GATEWAY, attest(who, 50 * FUNDS, &format!("capital {who}")));
+    }
+    for (who, code) in [(TEA, "mug"), (NOODLE, "bowl")] {
+        chain.ok(
+            who,
+            list(
+                who,
+                vec![
+                    product(code, 10_000, 100_000),
+                    product("pot", 25_050, 100_000),
+                ],
+            ),
+        );
+    }
+    for who in [GATEWAY, SECOND_GATEWAY, ALICE, BOB] {
+        chain.ok(TEA, give(account(who), WMALL, 100_000 * ONE_WMALL));
+    }
+    chain.ok(SECOND_GATEWAY, attest(ALICE, FUNDS, "first"));
+
+    let key = wmall_proofs::credential::IssuerKey::of_seed(&[0; 32])
+        .unwrap()
+        .public();
+    chain.ok(
+        ARBITER,
+        Credentials::Found(Issuer {
+            key,
+            attributes: vec!["level".into()],
+        })
+        .body(),
+    );
+    chain.ok(TEA, deploy_promotion());
+    notes::enable(&mut chain);
+    bridges::connect(&mut chain);
+
+    chain
+}
+
+impl World {
+    fn new(seed: u64, last_protocol: u16) -> Self {
+        let has_fees = seed % 2 == 1;
+        let mut world = Self {
+            chain: first_chain(),
+            random: TestRng::from_seed(
+                RngAlgorithm::ChaCha,
+                blake3::hash(&seed.to_le_bytes()).as_bytes(),
+            ),
+            last_protocol,
+            keys: BTreeMap::new(),
+            last_key: 100,
+            frozen: BTreeMap::new(),
+            stolen_awards: BTreeMap::new(),
+            awards: Vec::new(),
+            paid_bills: Vec::new(),
+            prices: Vec::new(),
+            last_reference: 0,
+            secrets: BTreeMap::new(),
+            notes: BTreeMap::new(),
+            openings: BTreeMap::new(),
+            history: Vec::new(),
+            successes: BTreeMap::new(),
+            violations: BTreeMap::new(),
+        };
+
+        world.open_statements();
+        if has_fees {
+            world.charge_fees();
+        }
+        world
+    }
+
+    fn charge_fees(&mut self) {
+        let others = [ARBITER, TILL, FINANCE]
+            .into_iter()
+            .chain(SEATS)
+            .chain(crate::tests::extensions::evm::HONEST);
+        for who in PARTIES.into_iter().chain(others) {
+            self.must(
+                0,
+                Act::Issue {
+                    asset: FEE_ASSET,
+                    to: account(who),
+                    units: 1 << 30,
+                }
+                .body(),
+            );
+        }
+        self.must(COUNCIL, set("fees.base", 1));
+        self.must(
+            COUNCIL,
+            Decision::Membership {
+                keys: SEATS.map(public).into(),
+                joining: Vec::new(),
+            }
+            .body(),
+        );
+        self.pass(1);
+    }
+
+    fn below(&mut self, count: usize) -> usize {
+        self.random.next_u32() as usize % count
+    }
+
+    fn pick<T: Clone>(&mut self, all: &[T]) -> Option<T> {
+        (!all.is_empty()).then(|| all[self.below(all.len())].clone())
+    }
+
+    fn reference(&mut self) -> String {
+        self.last_reference += 1;
+        format!("r{}", self.last_reference)
+    }
+
+    fn state(&self) -> Reader<'_> {
+        Reader(&self.chain.state)
+    }
+
+    fn member(&self, who: u8) -> crate::members::Member {
+        self.state()
+            .get(&crate::members::MEMBERS, &account(who))
+            .unwrap()
+            .unwrap()
+    }
+
+    fn is_active(&self, who: u8) -> bool {
+        self.member(who).status == Status::Active
+    }
+
+    fn positions(&self, who: u8) -> Vec<OpenPosition> {
+        self.chain.positions(who).positions
+    }
+
+    fn violate(&mut self, violation: Violation, details: impl ToString) {
+        let details = format!("block {}: {}", self.chain.sequence, details.to_string());
+        self.violations.entry(violation).or_insert(details);
+    }
+
+    fn count(&mut self, kind: &'static str) {
+        *self.successes.entry(kind).or_default() += 1;
+    }
+
+    /// Runs a block with at most one transaction, and checks it. Returns the name of the transaction's result.
+    fn run(&mut self, sent: Option<Transaction>) -> String {
+        let before = self.frozen_holdings();
+        let done = self
+            .chain
+            .run_unchecked(&Modules, Vec::from_iter(sent.clone()));
+
+        let mut result = String::new();
+        for (index, outcome) in done.outcomes.into_iter().enumerate() {
+            let transaction = sent.clone().filter(|_| index == 0);
+            match outcome {
+                Outcome::Done(receipt) => {
+                    assert!(
+                        transaction.is_some() || receipt.code == 0,
+                        "a scheduled action has failed: {receipt:?}"
+                    );
+                    if transaction.is_some() {
+                        result = if receipt.code == 0 {
+                            "ok"
+                        } else {
+                            crate::result_code(receipt.code).name
+                        }
+                        .into();
+                    }
+                    self.history
+                        .push((Time(self.chain.time()), transaction, receipt));
+                }
+                Outcome::Skipped(_, why) => result = format!("{why:?}"),
+            }
+        }
+
+        self.check_block(&before, sent.as_ref());
+        result
+    }
+
+    fn send(&mut self, who: u8, body: Body) -> String {
+        if who == COUNCIL && self.is_handed_over() {
+            return self.resolve(body);
+        }
+
+        let mut sent = self.chain.by(who, body);
+        if who != COUNCIL {
+            sent.unsigned.max_fee = 1 << 20;
+            self.prove(&mut sent.unsigned);
+            sent = signed(sent.unsigned, &[*self.keys.get(&who).unwrap_or(&who)]);
+        }
+        self.run(Some(sent))
+    }
+
+    #[track_caller]
+    fn must(&mut self, who: u8, body: Body) {
+        let action = crate::describe(&body);
+        assert_eq!(self.send(who, body), "ok", "party {who}: {action}");
+    }
+
+    /// Lets time pass, in a new epoch if one has been requested, until no scheduled action is due.
+    fn pass(&mut self, ms: u64) {
+        self.chain.epoch.0 += u64::from(self.state().seats().unwrap().next.is_some());
+        self.chain.now += ms - 1;
+        self.run(None);
+        while self
+            .state()
+            .wake_at()
+            .unwrap()
+            .is_some_and(|at| at.0 <= self.chain.time())
+        {
+            self.run(None);
+        }
+    }
+
+    fn live(mut self) -> Self {
+        for step in 0..STEPS {
+            if step == STEPS / 5 {
+                self.upgrade();
+            }
+            // Protocol 4 fails some of the decisions, which the model would take for failed timers.
+            if step == STEPS / 2 && self.last_protocol > 4 {
+                self.must(COUNCIL, Gov::HandOver.body());
+            }
+
+            match self.below(20) {
+                0 | 1 => self.incident(),
+                2 => {
+                    let pause = self.pick(&[MINUTE, MINUTE, HOUR, DAY, 4 * DAY]).unwrap();
+                    self.pass(pause);
+                }
+                _ => self.act(),
+            }
+        }
+
+        self.cash_out();
+        self.check_statements();
+        self
+    }
+}
+
+impl Chain {
+    pub(super) fn positions(&self, who: u8) -> OpenPositions {
+        self.ask(
+            "members",
+            json!({ "positions": { "account": account(who), "at_ms": self.time() } }),
+        )
+    }
+}
+
+fn seeds() -> std::ops::Range<u64> {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the variable only sets the number of runs"
+    )]
+    let count = std::env::var("WMALL_LEDGERS")
+        .map_or(4, |count| count.parse::<u64>().unwrap().div_ceil(30));
+    0..count
+}
+
+#[test]
+fn money_stays_safe_through_any_lifecycle() {
+    for seed in seeds() {
+        let world = World::new(seed, NEWEST_PROTOCOL).live();
+        assert_eq!(world.violations, BTreeMap::new(), "seed {seed}");
+
+        let kinds = actions::KINDS
+            .iter()
+            .map(|(kind, _)| kind)
+            .chain(incidents::KINDS.iter().map(|(kind, _)| kind));
+        let rare = Vec::from_iter(kinds.filter(|kind| {
+            world
+                .successes
+                .get(*kind)
+                .is_none_or(|count| *count < MIN_SUCCESSES)
+        }));
+        assert!(
+            rare.is_empty(),
+            "seed {seed}: {rare:?} in {:?}",
+            world.successes
+        );
+    }
+}
+
+/// Shows that the checks can fail.
+#[test]
+fn lifecycle_model_finds_the_faults_of_protocol_4() {
+    let found = BTreeSet::from_iter(
+        (0..2).flat_map(|seed| World::new(seed, 4).live().violations.into_keys()),
+    );
+    let expected = [
+        Violation::FrozenPointsMoved,
+        Violation::TheftNotUndone,
+        Violation::ResumeChangedMembership,
+        Violation::GatewayLeftWithMoney,
+        Violation::MerchantLeftShort,
+        Violation::LeaverTookPointsBack,
+        Violation::PaymentCannotLeave,
+        Violation::CardsMerged,
+    ];
+    assert!(found.is_superset(&expected.into()), "{found:?}");
+}

@@ -1,0 +1,8 @@
+//! Tests of points, the exchange, the reserve and settlement.
+
+mod bills_and_vouchers;
+mod cover;
+mod model;
+mod parameters;
+mod roles;
+mod rules;

@@ -1,0 +1,594 @@
+//! Compares random histories of a shop with a model that is written from docs/design/mall.md, and shares no code with
+//! the module.
+
+use std::collections::BTreeSet;
+
+use OrderState::*;
+
+use crate::tests::fixtures::shops::*;
+
+macro_rules! need {
+    ($condition:expr) => {
+        if !$condition {
+            return None;
+        }
+    };
+}
+
+const KINDS: u8 = 17;
+/// The SKU, the return period and the limit per buyer of each product.
+const GOODS: [(&str, u64, Option<i64>); 3] =
+    [("mug", 7, None), ("pot", 0, None), ("rare", 30, Some(4))];
+const WEEK: u64 = 7 * DAY;
+
+/// One random operation. `small` selects a product or a variant of the operation.
+#[derive(Debug, Clone, Copy)]
+struct Operation {
+    kind: u8,
+    who: u8,
+    order: usize,
+    small: usize,
+    amounts: [i64; 3],
+}
+
+#[derive(Clone)]
+struct Deal {
+    buyer: u8,
+    state: OrderState,
+    deadline: u64,
+    has_referrer: bool,
+    prices: [i64; 3],
+    kept: [i64; 3],
+    returning: [i64; 3],
+    escrow: i64,
+    /// The start of the return period, moved later by the time that returns have taken.
+    received: Option<u64>,
+    returning_since: Option<u64>,
+    returns: u8,
+    /// Whether each product was ordered and is not rated yet.
+    unrated: [bool; 3],
+}
+
+#[derive(Clone, Default)]
+struct Model {
+    now: u64,
+    is_suspended: bool,
+    /// The reserved units of each good that its last count did not find.
+    missing: [i64; 3],
+    stake: i64,
+    prices: [i64; 3],
+    /// The available, reserved and sold units of each product.
+    stock: [[i64; 3]; 3],
+    balances: BTreeMap<(u8, AssetId), i64>,
+    deals: Vec<Deal>,
+    /// The bids by the start of their week, highest first, and whether the week has started.
+    auctions: BTreeMap<u64, (Vec<(u8, i64)>, bool)>,
+}
+
+impl Model {
+    fn add(&mut self, who: u8, asset: AssetId, units: i64) -> Option<()> {
+        let balance = self.balances.entry((who, asset)).or_default();
+        *balance += units;
+        (*balance >= 0).then_some(())
+    }
+
+    fn move_stock(&mut self, units: [i64; 3], from: usize, to: usize) {
+        for (stock, units) in self.stock.iter_mut().zip(units) {
+            (stock[from], stock[to]) = (stock[from] - units, stock[to] + units);
+        }
+        (0..3)
+            .filter(|good| units[*good] > 0)
+            .for_each(|good| self.cover_missing(good));
+    }
+
+    fn cover_missing(&mut self, good: usize) {
+        let [available, reserved, _] = self.stock[good];
+        let covered = available.min(self.missing[good]);
+        self.stock[good][0] -= covered;
+        self.missing[good] = (self.missing[good] - covered).min(reserved);
+    }
+
+    fn enter(&mut self, at: usize, state: OrderState, days: Option<u64>) {
+        self.deals[at].state = state;
+        self.deals[at].deadline = days.map_or(u64::MAX, |days| self.now + days * DAY);
+    }
+
+    fn refund(&mut self, at: usize, units: [i64; 3]) {
+        let deal = &mut self.deals[at];
+        let buyer = deal.buyer;
+        let value = (0..3)
+            .map(|good| units[good] * deal.prices[good])
+            .sum::<i64>();
+        deal.kept = [0, 1, 2].map(|good| deal.kept[good] - units[good]);
+        deal.returning = [0; 3];
+        deal.escrow -= value;
+        self.add(buyer, POINT, value);
+    }
+
+    fn abandon(&mut self, at: usize, state: OrderState) {
+        self.move_stock(self.deals[at].kept, 1, 0);
+        self.refund(at, self.deals[at].kept);
+        self.enter(at, state, None);
+    }
+
+    fn close(&mut self, at: usize) {
+        let Deal {
+            buyer,
+            escrow,
+            has_referrer,
+            kept,
+            ..
+        } = self.deals[at];
+        let commission = if has_referrer { escrow / 20 } else { 0 };
+        self.add(REFERRER, POINT, commission);
+        self.add(TEA, POINT, escrow - commission - escrow / 50);
+        self.add(
+            buyer,
+            asset(TEA),
+            if self.is_suspended {
+                0
+            } else {
+                escrow * EARN as i64 / 10_000
+            },
+        );
+        self.deals[at].escrow = 0;
+        self.enter(at, if kept == [0; 3] { Returned } else { Closed }, None);
+    }
+
+    fn receive(&mut self, at: usize) {
+        let deal = &mut self.deals[at];
+        if let Some(since) = deal.returning_since.take() {
+            deal.received = deal.received.map(|start| start + self.now - since);
+        }
+        match (0..3)
+            .filter(|good| deal.kept[*good] > 0)
+            .map(|good| GOODS[good].1)
+            .max()
+        {
+            Some(days) => {
+                deal.state = Received;
+                deal.deadline = *deal.received.get_or_insert(self.now) + days * DAY;
+            }
+            None => self.close(at),
+        }
+    }
+
+    fn advance(&mut self, now: u64) {
+        self.now = now;
+        let is_suspended = self.is_suspended;
+        let is_paused =
+            |deal: &Deal| is_suspended && matches!(deal.state, Shipped | Received | Disputed);
+        let next_due = |deals: &[Deal]| {
+            (0..deals.len())
+                .filter(|at| deals[*at].deadline <= now && !is_paused(&deals[*at]))
+                .min_by_key(|at| deals[*at].deadline)
+        };
+        while let Some(at) = next_due(&self.deals) {
+            match self.deals[at].state {
+                Returning if is_suspended => self.enter(at, Disputed, Some(14)),
+                Placed | Accepted => self.abandon(at, Expired),
+                state => {
+                    self.refund(at, self.deals[at].returning);
+                    if state == Shipped || self.deals[at].returning_since.is_some() {
+                        self.receive(at)
+                    } else {
+                        self.close(at)
+                    }
+                }
+            }
+        }
+        for (from, (mut bids, has_started)) in self
+            .auctions
+            .clone()
+            .into_iter()
+            .filter(|(from, _)| *from <= now)
+        {
+            for (who, units) in
+                bids.extract_if(.., |bid| is_suspended && !has_started && bid.0 == TEA)
+            {
+                self.add(who, WMALL, units);
+            }
+            for (place, (who, units)) in bids.iter().enumerate() {
+                let price = bids.get(place + 1).map_or(ONE_WMALL as i64, |next| next.1);
+                self.add(*who, WMALL, if has_started { 0 } else { units - price });
+                self.add(*who, WMALL, if from + WEEK <= now { price } else { 0 });
+            }
+            self.auctions.insert(from, (bids, true));
+        }
+        self.auctions.retain(|from, _| now < from + WEEK);
+    }
+
+    fn is_trading(&self) -> bool {
+        !self.is_suspended && self.stake >= STAKE as i64
+    }
+
+    fn place(
+        &mut self,
+        Operation {
+            who,
+            small,
+            amounts,
+            ..
+        }: Operation,
+    ) -> Option<()> {
+        let rare: i64 = self
+            .deals
+            .iter()
+            .filter(|deal| deal.buyer == who)
+            .map(|deal| deal.kept[2])
+            .sum();
+        need!(self.is_trading() && amounts != [0; 3] && rare + amounts[2] <= GOODS[2].2?);
+        need!((0..3).all(|good| amounts[good] <= self.stock[good][0]));
+        let prices = self.prices;
+        let escrow = (0..3).map(|good| amounts[good] * self.prices[good]).sum();
+        self.move_stock(amounts, 0, 1);
+        self.deals.push(Deal {
+            buyer: who,
+            state: Placed,
+            deadline: self.now + 3 * DAY,
+            has_referrer: small == 0,
+            prices,
+            kept: amounts,
+            returning: [0; 3],
+            escrow,
+            received: None,
+            returning_since: None,
+            returns: 0,
+            unrated: amounts.map(|units| units > 0),
+        });
+        self.add(who, POINT, -escrow)
+    }
+
+    fn step(
+        &mut self,
+        Operation {
+            kind,
+            order: at,
+            small,
+            amounts,
+            ..
+        }: Operation,
+    ) -> Option<()> {
+        let mut deal = self.deals.get(at)?.clone();
+        let is_for_shop = matches!((kind, deal.state), (1 | 2 | 4 | 7, _) | (8, Returning));
+        let pays_out = kind == 10 || kind == 9 && amounts[1] > 0;
+        need!(!(self.is_suspended && (is_for_shop || pays_out)));
+
+        match (kind, deal.state) {
+            (1, Placed) => self.enter(at, Accepted, Some(7)),
+            (2, Placed | Accepted) => self.abandon(at, Rejected),
+            (3, Placed) => self.abandon(at, Cancelled),
+            (4, Accepted) => {
+                self.move_stock(deal.kept, 1, 2);
+                self.enter(at, Shipped, Some(14));
+            }
+            (5, Shipped) => self.receive(at),
+            (6, Received) => {
+                let allowed = [0, 1, 2].map(|good| {
+                    if self.now < deal.received.unwrap() + GOODS[good].1 * DAY {
+                        deal.kept[good]
+                    } else {
+                        0
+                    }
+                });
+                let units = amounts.map(|units| units / 2);
+                need!(deal.returns < 8 && (0..3).all(|good| units[good] <= allowed[good]));
+                self.deals[at].returning = if units == [0; 3] { allowed } else { units };
+                self.deals[at].returns = deal.returns + 1;
+                self.deals[at].returning_since = Some(self.now);
+                self.enter(at, Returning, Some(14));
+            }
+            (7, Returning | Disputed) => {
+                if deal.state == Disputed && deal.returning == [0; 3] {
+                    deal.returning = deal.kept;
+                }
+                self.move_stock(if small > 0 { deal.returning } else { [0; 3] }, 2, 0);
+                self.refund(at, deal.returning);
+                self.receive(at);
+            }
+            (8, Shipped | Received | Returning) => self.enter(at, Disputed, Some(14)),
+            (9, Disputed) => {
+                let refund = amounts[0] * 9000;
+                let penalty = amounts[1] * 700;
+                need!(refund.max(penalty) <= deal.escrow);
+                self.deals[at].escrow = deal.escrow - refund;
+                self.stake -= penalty;
+                self.add(deal.buyer, POINT, refund);
+                self.close(at);
+            }
+            (10, Shipped | Received | Returning | Disputed) => self.close(at),
+            (11, Closed) => need!(std::mem::take(&mut self.deals[at].unrated[small])),
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn apply(&mut self, operation: Operation) -> Option<()> {
+        let Operation {
+            kind,
+            who,
+            small,
+            amounts,
+            ..
+        } = operation;
+        match kind {
+            0 => return self.place(operation),
+            1..=11 => return self.step(operation),
+            12 => {
+                need!(self.is_trading());
+                self.prices[small] = new_price(operation);
+                self.stock[small][0] = (amounts[0] * 5 - self.stock[small][1]).max(0);
+                self.missing[small] = (self.stock[small][1] - amounts[0] * 5).max(0);
+            }
+            13 => {
+                self.stock[small][0] += if who == ALICE {
+                    amounts[0] * 4 + 1
+                } else {
+                    -amounts[0]
+                };
+                need!(self.stock[small][0] >= 0 && !self.is_suspended);
+                self.cover_missing(small);
+            }
+            14 => {
+                need!(!self.is_suspended);
+                let missing = STAKE as i64 - std::mem::replace(&mut self.stake, STAKE as i64);
+                self.add(TEA, POINT, -missing)?;
+            }
+            15 => {
+                let merchant = who - ALICE + TEA;
+                let units = new_bid(operation);
+                need!(merchant == NOODLE || self.is_trading());
+                let (bids, _) = self
+                    .auctions
+                    .entry((self.now + 3 * DAY) / WEEK * WEEK + 4 * DAY)
+                    .or_default();
+                let before = bids
+                    .iter()
+                    .position(|bid| bid.0 == merchant)
+                    .map_or(0, |own| bids.remove(own).1);
+                need!(units > before && units >= ONE_WMALL as i64);
+                bids.insert(
+                    bids.partition_point(|bid| bid.1 >= units),
+                    (merchant, units),
+                );
+                self.add(merchant, WMALL, before - units)?;
+            }
+            _ => self.is_suspended = amounts[..2] == [0, 0],
+        }
+        Some(())
+    }
+
+    fn transaction(&self, operation: Operation) -> (u8, Body) {
+        let Operation {
+            kind,
+            who,
+            order: at,
+            small,
+            amounts,
+        } = operation;
+        let (buyer, state) = self
+            .deals
+            .get(at)
+            .map_or((who, Placed), |deal| (deal.buyer, deal.state));
+        let lines = |of: i64| {
+            Vec::from_iter(
+                (0..3)
+                    .map(|good| (GOODS[good].0, (amounts[good] / of) as u32))
+                    .filter(|line| line.1 > 0),
+            )
+        };
+        let sku = GOODS[small].0;
+        let units = amounts[0] as u32;
+        let (sender, next) = match kind {
+            0 => {
+                return (
+                    who,
+                    order(Purchase {
+                        referrer: (small == 0).then(|| account(REFERRER)),
+                        ..purchase(&lines(1))
+                    }),
+                );
+            }
+            1 => (TILL, Step::Accept),
+            2 => (
+                TEA,
+                Step::Reject {
+                    reason: String::new(),
+                },
+            ),
+            3 => (buyer, Step::Cancel),
+            4 => (TEA, ship()),
+            5 => (buyer, Step::Receive),
+            6 => (buyer, send_back(&lines(2))),
+            7 => (FINANCE, Step::Refund { restock: small > 0 }),
+            8 => (if state == Returning { TEA } else { buyer }, object()),
+            9 => (
+                ARBITER,
+                ruling(amounts[0] as u64 * 9000, amounts[1] as u64 * 700),
+            ),
+            10 => (buyer, Step::Close),
+            11 => (buyer, rate(sku, units as u8 + 1)),
+            12 => return (FINANCE, listing(small, new_price(operation), units * 5)),
+            13 => {
+                let change = if who == ALICE {
+                    StockChange::Add(units * 4 + 1)
+                } else {
+                    StockChange::Remove(units)
+                };
+                return (
+                    TILL,
+                    Mall::Stock {
+                        merchant: account(TEA),
+                        sku: sku.into(),
+                        change,
+                        reference: String::new(),
+                    }
+                    .body(),
+                );
+            }
+            14 => return (TEA, open_shop()),
+            15 => {
+                return (
+                    who - ALICE + TEA,
+                    bid(
+                        who - ALICE + TEA,
+                        &Target::Banner,
+                        "mug",
+                        new_bid(operation) as u64,
+                    ),
+                );
+            }
+            _ => {
+                return (
+                    COUNCIL,
+                    set_status(
+                        TEA,
+                        if amounts[..2] == [0, 0] {
+                            Status::Suspended
+                        } else {
+                            Status::Active
+                        },
+                    ),
+                );
+            }
+        };
+        (sender, step(at as u64 + 1, next))
+    }
+
+    fn assert_matches(&self, chain: &Chain) {
+        for (&(who, asset), units) in &self.balances {
+            assert_eq!(
+                chain.has(who, asset) as i64,
+                *units,
+                "asset {asset} of {who}"
+            );
+        }
+        assert_eq!(
+            chain.escrow() as i64,
+            self.deals.iter().map(|deal| deal.escrow).sum::<i64>()
+        );
+        assert_eq!(
+            chain.held(&pot(17, "stakes"), POINT) as i64,
+            self.stake + STAKE as i64
+        );
+        for ((sku, ..), counts) in GOODS.iter().zip(self.stock) {
+            let [available, reserved, sold] = counts.map(|units| units as u64);
+            assert_eq!(
+                chain.stock(sku),
+                Stock {
+                    received: available + reserved + sold,
+                    available,
+                    reserved,
+                    sold
+                }
+            );
+        }
+        for (id, deal) in (1..).zip(&self.deals) {
+            let found = Reader(&chain.state)
+                .get(&mall::ORDERS, &Position(id))
+                .unwrap()
+                .unwrap();
+            assert_eq!(
+                (found.state, found.deadline_ms.unwrap_or(u64::MAX)),
+                (deal.state, deal.deadline),
+                "order {id}"
+            );
+        }
+    }
+}
+
+fn new_price(Operation { amounts, .. }: Operation) -> i64 {
+    3333 * amounts[1] + 7 * amounts[2] + 1
+}
+
+fn new_bid(Operation { amounts, .. }: Operation) -> i64 {
+    amounts[0] * ONE_WMALL as i64 + amounts[1]
+}
+
+fn listing(good: usize, price: i64, stock: u32) -> Body {
+    let (sku, days, limit) = GOODS[good];
+    let mut listing = product(sku, price as u64, stock);
+    listing.details.return_days = days as u16;
+    listing.variants[0].limit = limit.map(|limit| limit as u32);
+    list(TEA, vec![listing])
+}
+
+#[test]
+fn random_histories_match_the_model() {
+    let mut base = Chain::with_shops().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
+    let mut seen = BTreeSet::new();
+    (0..3).for_each(|good| base.ok(TEA, listing(good, 5000, 20)));
+    base.ok(NOODLE, list(NOODLE, vec![product("mug", 1, 1)]));
+    let holdings = [TEA, NOODLE, ALICE, BOB, REFERRER]
+        .into_iter()
+        .flat_map(|who| [POINT, WMALL, asset(TEA)].map(|asset| (who, asset)));
+    let balances = holdings
+        .map(|(who, asset)| ((who, asset), base.has(who, asset) as i64))
+        .collect();
+    let first = Model {
+        stake: STAKE as i64,
+        prices: [5000; 3],
+        stock: [[20, 0, 0]; 3],
+        balances,
+        ..Model::default()
+    };
+    for seed in 0..u64::from(histories() / 16) {
+        let mut chain = base.copy();
+        let mut model = first.clone();
+        for number in 0..500u64 {
+            let random = *blake3::hash(&encode(&(seed, number))).as_bytes();
+            chain.now += [HOUR, DAY, 4 * DAY, 15 * DAY]
+                .get(usize::from(random[0] % 80))
+                .unwrap_or(&0);
+            // A block with a transaction runs only a few timers.
+            model.advance(chain.time() + 1);
+            chain.wait(1);
+            model.advance(chain.time() + 1);
+
+            let order = model
+                .deals
+                .len()
+                .saturating_sub(1 + usize::from(random[3] % 4));
+            // Half of the operations suit the order's state, so that orders get far.
+            let suitable: &[u8] = match model.deals.get(order).map(|deal| deal.state) {
+                Some(Placed) => &[1],
+                Some(Accepted) => &[4],
+                Some(Shipped) => &[5],
+                Some(Received) => &[6, 6, 6, 8, 10],
+                Some(Returning) => &[7, 7, 8],
+                Some(Disputed) => &[9, 0],
+                _ => &[0, 0, 11],
+            };
+            let kind = (random[1] < 128).then(|| suitable[usize::from(random[2]) % suitable.len()]);
+            let who = ALICE + random[4] % 2;
+            let small = usize::from(random[5] % 3);
+            let amounts = [6, 7, 8].map(|at| i64::from(random[at] % 4));
+            let operation = Operation {
+                kind: kind.unwrap_or(random[9] % KINDS),
+                who,
+                order,
+                small,
+                amounts,
+            };
+            let (sender, body) = model.transaction(operation);
+            let mut next = model.clone();
+            let is_accepted = next.apply(operation).is_some();
+            let result = chain.outcome(sender, sender, body);
+            assert_eq!(
+                result == "ok",
+                is_accepted,
+                "seed {seed}, step {number}, {operation:?}: {result}"
+            );
+            if is_accepted {
+                model = next;
+                seen.insert(operation.kind);
+            }
+            model.assert_matches(&chain);
+        }
+    }
+    assert_eq!(
+        seen.len(),
+        usize::from(KINDS),
+        "only these operations ever succeeded: {seen:?}"
+    );
+}

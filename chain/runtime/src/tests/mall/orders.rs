@@ -1,0 +1,548 @@
+//! Tests the order's state machine, its money and its limits.
+
+use OrderState::*;
+
+use crate::settlement::Line;
+use crate::tests::fixtures::shops::*;
+use crate::{Sight, Viewer};
+
+const TOTAL: u64 = 2 * 10_000 + 25_050;
+
+/// Returns a chain whose order 1 has reached each state. The second dispute is the merchant's.
+fn every_state() -> Vec<(OrderState, Chain)> {
+    let mut placed = Chain::with_shops();
+    placed.ok(
+        ALICE,
+        order(Purchase {
+            referrer: Some(account(REFERRER)),
+            ..purchase(&[("mug", 1), ("pot", 1), ("mug", 1)])
+        }),
+    );
+    let after = |chain: &Chain, steps: &[(u8, Step)]| {
+        let mut chain = chain.copy();
+        steps
+            .iter()
+            .for_each(|(who, next)| chain.ok(*who, step(1, next.clone())));
+        chain
+    };
+    let accepted = after(&placed, &[(TEA, Step::Accept)]);
+    let shipped = after(&accepted, &[(TEA, ship())]);
+    let received = after(&shipped, &[(ALICE, Step::Receive)]);
+    let returning = after(&received, &[(ALICE, send_back(&[("mug", 1)]))]);
+    let mut expired = placed.copy();
+    expired.pass(3 * DAY);
+    vec![
+        (Disputed, after(&shipped, &[(ALICE, object())])),
+        (Disputed, after(&returning, &[(TEA, object())])),
+        (Closed, after(&received, &[(ALICE, Step::Close)])),
+        (
+            Returned,
+            after(
+                &received,
+                &[
+                    (ALICE, send_back(&[])),
+                    (TEA, Step::Refund { restock: true }),
+                ],
+            ),
+        ),
+        (
+            Rejected,
+            after(
+                &placed,
+                &[(
+                    TEA,
+                    Step::Reject {
+                        reason: String::new(),
+                    },
+                )],
+            ),
+        ),
+        (Cancelled, after(&placed, &[(ALICE, Step::Cancel)])),
+        (Expired, expired),
+        (Placed, placed),
+        (Accepted, accepted),
+        (Shipped, shipped),
+        (Received, received),
+        (Returning, returning),
+    ]
+}
+
+#[test]
+fn every_step_is_tried_in_every_state_by_every_role() {
+    let buyer = &[ALICE][..];
+    let shop = &[TEA, TILL][..];
+    let arbiter = &[ARBITER][..];
+    let cashier = &[TEA, FINANCE][..];
+    let allowed = [
+        (Step::Accept, vec![(Placed, shop, Accepted)]),
+        (
+            Step::Reject {
+                reason: "no".into(),
+            },
+            vec![(Placed, shop, Rejected), (Accepted, shop, Rejected)],
+        ),
+        (Step::Cancel, vec![(Placed, buyer, Cancelled)]),
+        (ship(), vec![(Accepted, shop, Shipped)]),
+        (Step::Receive, vec![(Shipped, buyer, Received)]),
+        (send_back(&[("pot", 1)]), vec![(Received, buyer, Returning)]),
+        (
+            Step::Refund { restock: true },
+            vec![(Returning, cashier, Received)],
+        ),
+        (
+            object(),
+            vec![
+                (Shipped, buyer, Disputed),
+                (Received, buyer, Disputed),
+                (Returning, cashier, Disputed),
+            ],
+        ),
+        (ruling(5, 5), vec![(Disputed, arbiter, Closed)]),
+        (
+            Step::Close,
+            [Shipped, Received, Returning, Disputed]
+                .map(|from| (from, buyer, Closed))
+                .into(),
+        ),
+        (rate("mug", 4), vec![(Closed, buyer, Closed)]),
+    ];
+    for (state, base) in every_state() {
+        assert_eq!(base.order(1).order.state, state);
+        for (next, rules) in &allowed {
+            for who in [
+                ALICE, BOB, REFERRER, TEA, TILL, FINANCE, NOODLE, ARBITER, GATEWAY, COUNCIL,
+            ] {
+                let is_party = [ALICE, TEA, TILL, FINANCE].contains(&who)
+                    || (who, state) == (ARBITER, Disputed);
+                let expected = match rules.iter().find(|rule| rule.0 == state) {
+                    Some((_, may, to)) if may.contains(&who) => (0, *to),
+                    None if is_party => (1708, state),
+                    _ => (1707, state),
+                };
+                let mut chain = base.copy();
+                let code = chain.code(who, step(1, next.clone()));
+                assert_eq!(
+                    (code, chain.order(1).order.state),
+                    expected,
+                    "{next:?} by {who} in {state:?}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn every_open_state_has_its_deadline_and_default_outcome() {
+    let mut disputes = [(14, Closed, 0), (14, Received, 10_000)].into_iter();
+    for (state, mut chain) in every_state() {
+        let (days, next, refunded) = match state {
+            Placed => (3, Expired, TOTAL),
+            Accepted => (7, Expired, TOTAL),
+            Shipped => (14, Received, 0),
+            Received => (7, Closed, 0),
+            Returning => (14, Received, 10_000),
+            Disputed => disputes.next().unwrap(),
+            _ => {
+                assert_eq!(
+                    (chain.order(1).order.deadline_ms, chain.escrow()),
+                    (None, 0)
+                );
+                continue;
+            }
+        };
+        // Nothing that the council or the merchant does can keep the money in escrow.
+        let deadline = chain.time() + days * DAY;
+        chain.ok(
+            TEA,
+            Mall::Delist {
+                merchant: account(TEA),
+                skus: vec!["mug".into()],
+            }
+            .body(),
+        );
+        assert_eq!(chain.code(TEA, Mall::Unstake.body()), 1711);
+        chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
+        chain.pass_until(deadline - 1);
+        assert_eq!((chain.order(1).order.state, chain.escrow()), (state, TOTAL));
+        chain.pass(1);
+        assert_eq!(
+            (chain.order(1).order.state, chain.has(ALICE, POINT)),
+            (next, FUNDS - TOTAL + refunded)
+        );
+        chain.pass(7 * DAY);
+        assert_eq!((chain.escrow(), chain.has(ALICE, asset(TEA))), (0, 0));
+        chain.ok(TEA, Mall::Unstake.body());
+    }
+}
+
+#[test]
+fn closing_divides_the_payment_and_adds_to_the_statement() {
+    let (_, mut chain) = every_state().pop().unwrap();
+    let before = chain.has(TEA, POINT);
+    let income = chain.held(&income_account(), POINT);
+    chain.ok(FINANCE, step(1, Step::Refund { restock: false }));
+    let closing = chain.by(ALICE, step(1, Step::Close));
+    let Outcome::Done(receipt) = chain.run(vec![closing.clone()]).outcomes.remove(0) else {
+        panic!()
+    };
+    // 2% and 5% of 3.505 POINT, rounded down.
+    assert_eq!(chain.held(&income_account(), POINT) - income, 701);
+    assert_eq!(
+        (chain.has(REFERRER, POINT), chain.has(TEA, POINT) - before),
+        (1752, 35_050 - 701 - 1752)
+    );
+    assert_eq!(
+        (chain.has(ALICE, asset(TEA)), chain.stock("mug").sold),
+        (105, 2)
+    );
+
+    let viewer = |who| Viewer {
+        accounts: vec![account(who)],
+        ..Viewer::default()
+    };
+    assert_eq!(
+        viewer(REFERRER).sight(Some(&closing.unsigned), Some(&receipt)),
+        Sight::OwnPart
+    );
+    for (who, may) in [
+        (ALICE, true),
+        (TEA, true),
+        (REFERRER, false),
+        (NOODLE, false),
+    ] {
+        assert_eq!(
+            viewer(who).may_prove(&mall::LINES.key(&Position(1)), Reader(&chain.state)),
+            Ok(may)
+        );
+        assert_eq!(
+            chain
+                .mall::<Option<WholeOrder>>(Query::Order {
+                    id: 1,
+                    party: Some(account(who))
+                })
+                .is_some(),
+            may
+        );
+    }
+
+    assert_eq!(
+        chain.deposit(TEA).open.total(LineKind::Sales),
+        0,
+        "the open statement is public"
+    );
+    let pending: Vec<Line> = chain.ask("settlement", json!({ "sales": account(TEA) }));
+    chain.pass(30 * DAY);
+    let period = chain.closed(TEA, 1).unwrap().period;
+    assert_eq!(
+        Vec::from_iter(pending.iter().map(Line::signed)),
+        [45_050, -10_000, -701, -1752, -32_597]
+    );
+    assert_eq!((&period.lines[1..], period.net()), (&pending[..], 0));
+    chain.pass(30 * DAY);
+    assert_eq!(chain.closed(TEA, 2).unwrap().period.lines, []);
+}
+
+#[test]
+fn one_of_a_hundred_buyers_gets_the_last_item() {
+    let mut chain = Chain::with_shops();
+    chain.ok(TEA, list(TEA, vec![product("last", 1, 1)]));
+    let all = chain
+        .new_buyers(100)
+        .map(|who| chain.by(who, order(purchase(&[("last", 1)]))))
+        .collect();
+    let code = |outcome| {
+        if let Outcome::Done(receipt) = outcome {
+            receipt.code
+        } else {
+            panic!()
+        }
+    };
+    let codes = Vec::from_iter(chain.run(all).outcomes.into_iter().map(code));
+    assert_eq!(codes, [&[0][..], &[1703; 99]].concat());
+    assert_eq!(
+        (chain.stock("last"), chain.escrow()),
+        (
+            Stock {
+                received: 1,
+                available: 0,
+                reserved: 1,
+                sold: 0
+            },
+            1
+        )
+    );
+}
+
+#[test]
+fn an_order_converts_points_and_keeps_to_the_buyers_limits() {
+    let mut chain = Chain::with_shops();
+    chain.ok(TEA, award(TEA, "a", wallet(REFERRER), 150));
+    let sale = |units, limit| {
+        vec![mall::Conversion {
+            merchant: account(TEA),
+            units,
+            limit,
+        }]
+    };
+    let valid = Purchase {
+        convert: sale(120, 12_000),
+        reference: "r".into(),
+        ..purchase(&[("mug", 1)])
+    };
+    for (flawed, code) in [
+        (
+            Purchase {
+                max_total: 9999,
+                ..valid.clone()
+            },
+            1705,
+        ),
+        (
+            Purchase {
+                min_return_days: 8,
+                ..valid.clone()
+            },
+            1705,
+        ),
+        (
+            Purchase {
+                convert: sale(120, 12_001),
+                ..valid.clone()
+            },
+            1104,
+        ),
+        (
+            Purchase {
+                convert: sale(99, 0),
+                ..valid.clone()
+            },
+            Code::TooLittle as u16,
+        ),
+        (
+            Purchase {
+                referrer: Some(account(REFERRER)),
+                ..valid.clone()
+            },
+            Code::OutOfBounds as u16,
+        ),
+        (
+            Purchase {
+                lines: units(&[("mug", 0)]),
+                ..valid.clone()
+            },
+            Code::OutOfBounds as u16,
+        ),
+        (
+            Purchase {
+                lines: units(&[("mug", u32::MAX), ("mug", 2)]),
+                ..valid.clone()
+            },
+            Code::Overflow as u16,
+        ),
+        (
+            Purchase {
+                lines: units(&[("cup", 1)]),
+                ..valid.clone()
+            },
+            1702,
+        ),
+        (
+            Purchase {
+                merchant: account(GATEWAY),
+                ..valid.clone()
+            },
+            1700,
+        ),
+    ] {
+        assert_eq!(
+            chain.code(REFERRER, order(flawed.clone())),
+            code,
+            "{flawed:?}"
+        );
+    }
+    chain.ok(
+        REFERRER,
+        order(Purchase {
+            max_total: 10_000,
+            min_return_days: 7,
+            ..valid.clone()
+        }),
+    );
+    chain.ok(
+        REFERRER,
+        order(Purchase {
+            address: Some(mall::FileHash([1; 32])),
+            ..valid.clone()
+        }),
+    );
+    assert_eq!(
+        chain.code(
+            REFERRER,
+            order(Purchase {
+                lines: units(&[("pot", 1)]),
+                ..valid
+            })
+        ),
+        700
+    );
+    assert_eq!(
+        [
+            chain.has(REFERRER, POINT),
+            chain.has(REFERRER, asset(TEA)),
+            chain.escrow()
+        ],
+        [2000, 30, 10_000]
+    );
+}
+
+#[test]
+fn nobody_decides_on_an_order_in_which_they_have_an_interest() {
+    let mut chain = Chain::with_shops();
+    [ARBITER, TILL]
+        .into_iter()
+        .for_each(|who| chain.ok(GATEWAY, attest(who, FUNDS, &who.to_string())));
+    assert_eq!(
+        chain.code(TEA, order(purchase(&[("mug", 1)]))),
+        Code::OutOfBounds as u16
+    );
+    for (id, buyer, referrer) in [(1, ARBITER, None), (2, TILL, Some(account(ARBITER)))] {
+        chain.ok(
+            buyer,
+            order(Purchase {
+                referrer,
+                ..purchase(&[("mug", 1)])
+            }),
+        );
+        assert_eq!(chain.code(buyer, step(id, Step::Accept)), 1707);
+        chain.fulfil(id);
+        chain.ok(buyer, step(id, object()));
+        assert_eq!(chain.code(ARBITER, step(id, ruling(1, 0))), 1707);
+    }
+}
+
+#[test]
+fn a_merchant_cannot_disqualify_an_arbiter_by_hiring_it() {
+    let (_, mut chain) = every_state().remove(0);
+    chain.ok(TEA, hire(ARBITER, Right::Till, 0));
+    chain.ok(ARBITER, step(1, ruling(TOTAL, 1)));
+}
+
+#[test]
+fn a_refund_counts_against_the_daily_limit_of_staff() {
+    let (_, mut chain) = every_state().pop().unwrap();
+    for (daily_limit, code) in [(9999, 804), (10_000, 0)] {
+        chain.ok(TEA, hire(FINANCE, Right::Finance, daily_limit));
+        assert_eq!(
+            chain.code(FINANCE, step(1, Step::Refund { restock: true })),
+            code
+        );
+    }
+}
+
+#[test]
+fn on_a_restricted_chain_only_placing_an_order_needs_a_permit() {
+    let (_, mut chain) = every_state().remove(9);
+    chain.ok(COUNCIL, set("ledger.restricted", 1));
+    chain.ok(
+        COUNCIL,
+        Decision::Permit {
+            account: account(ALICE),
+            permitted: false,
+        }
+        .body(),
+    );
+    chain.epoch = Epoch(chain.epoch.0 + 1);
+    assert_eq!(chain.code(ALICE, order(purchase(&[("mug", 1)]))), 7);
+    [Step::Receive, object(), Step::Close, rate("mug", 1)]
+        .into_iter()
+        .for_each(|next| chain.ok(ALICE, step(1, next)));
+}
+
+#[test]
+fn late_step_is_rejected_before_the_expiry_runs() {
+    let mut chain = Chain::with_shops();
+    chain.ok(TEA, list(TEA, vec![product("pin", 1, 300)]));
+    let buyers = chain.new_buyers(100);
+    for _ in 0..3 {
+        let all = buyers
+            .clone()
+            .map(|who| chain.by(who, order(purchase(&[("pin", 1)]))))
+            .collect();
+        chain.run(all);
+    }
+    chain.now += 3 * DAY;
+    assert_eq!(
+        (
+            chain.code(TEA, step(300, Step::Accept)),
+            chain.order(300).order.state
+        ),
+        (1708, Placed)
+    );
+    chain.pass(1);
+    assert_eq!((chain.escrow(), chain.stock("pin").available), (0, 300));
+}
+
+/// Every line has the longest texts, a limit and its own category, which makes each step as costly as it can be.
+#[test]
+fn the_longest_order_fits_a_transaction_and_reaches_every_default_outcome() {
+    run_the_longest_order(Chain::with_shops(), |_, _| {});
+}
+
+pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[String])) {
+    let skus = Vec::from_iter((0..mall::MAX_LINES).map(|number| format!("{number:032}")));
+    let costly = |sku: &String| {
+        let mut listing = product(sku, 1, 9);
+        listing.details.category = sku.clone();
+        listing.variants[0].name = sku.clone();
+        listing.variants[0].limit = Some(9);
+        listing
+    };
+    let listings = Vec::from_iter(
+        skus.chunks(mall::MAX_LISTINGS)
+            .map(|some| list(TEA, some.iter().map(costly).collect())),
+    );
+    listings.into_iter().for_each(|body| chain.ok(TEA, body));
+    skus.chunks(mall::MAX_BATCH)
+        .for_each(|some| prepare(&mut chain, some));
+    let lines = |quantity| Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), quantity)));
+    let longest = order(Purchase {
+        reference: "r".repeat(128),
+        referrer: Some(account(BOB)),
+        ..purchase(&lines(3))
+    });
+    assert!(encode(&chain.by(ALICE, longest.clone())).len() < wmall_ledger::MAX_TRANSACTION - 1024);
+    chain.ok(ALICE, longest);
+    let mut expired = chain.copy();
+    expired.pass(3 * DAY);
+    assert_eq!(expired.order(1).order.state, Expired);
+    chain.fulfil(1);
+    for (who, next) in [
+        (ALICE, Step::Receive),
+        (ALICE, send_back(&lines(1))),
+        (TEA, Step::Refund { restock: true }),
+    ] {
+        chain.ok(who, step(1, next));
+    }
+    chain.ok(ALICE, step(1, send_back(&lines(1))));
+    chain.ok(TEA, step(1, object()));
+    [14, 7].into_iter().for_each(|days| chain.pass(days * DAY));
+    assert_eq!(
+        (chain.order(1).order.state, chain.order(1).order.refunded),
+        (Closed, 2800)
+    );
+    assert_eq!(
+        chain.code(ALICE, order(purchase(&[("mug", 1); 1401]))),
+        Code::OutOfBounds as u16
+    );
+}
+
+#[test]
+fn an_award_that_would_overflow_does_not_block_the_closing() {
+    let mut chain = Chain::with_shops();
+    chain.ok(TEA, award(TEA, "all", wallet(BOB), u64::MAX - 1));
+    let id = chain.buy_and_close(ALICE, &[("mug", 1)]);
+    assert_eq!(
+        (chain.order(id).order.payout.unwrap().points, chain.escrow()),
+        (0, 0)
+    );
+}

@@ -1,0 +1,643 @@
+//! What protocol 4 adds to the mall: delivery, promotions, locations, ratings, rewards and data providers.
+
+mod model;
+
+use wmall_proofs::credential::{self, Credential, IssuerKey};
+
+use crate::credentials::{
+    Act as Credentials, Enrol, Issuer, PurposeId, PurposeTerms, WeeklyCertificate, header,
+    messages, week_of,
+};
+use crate::growth::{Act as Growth, Campaign, Contributor, Heading, Pool};
+use crate::mall::{
+    Choices, Coupon, CreditRating, DeliveryMethod, Detail, Discount, Markdown, Movement, Policy,
+    ProviderReport, ReportPrices, ReportRow, SalePrice, ShopCustomer, StockRecord, Verification,
+};
+use crate::tests::fixtures::shops::*;
+
+const PROVIDER: u8 = 19;
+/// The beneficiaries of the community and marketing allocations.
+const FUNDERS: [(u8, Pool); 2] = [(12, Pool::Community), (15, Pool::Marketing)];
+const REPORT_PRICES: ReportPrices = ReportPrices {
+    market: 1000,
+    category: 5000,
+    product: 20_000,
+};
+
+fn policy(policy: Policy) -> Body {
+    Mall::SetPolicy {
+        merchant: account(TEA),
+        policy,
+    }
+    .body()
+}
+
+fn pick_up() -> DeliveryMethod {
+    DeliveryMethod {
+        name: "自提".into(),
+        is_pickup: true,
+        location: "门店".into(),
+        ..Default::default()
+    }
+}
+
+fn inventory(location: &str, movement: Movement, lines: &[(&str, u32)]) -> Body {
+    let merchant = account(TEA);
+    Mall::Inventory {
+        merchant,
+        location: location.into(),
+        movement,
+        lines: units(lines),
+        reference: String::new(),
+    }
+    .body()
+}
+
+fn buy_report(until_ms: u64, detail: Detail) -> Body {
+    Mall::BuyProviderReport {
+        member: account(NOODLE),
+        provider: account(PROVIDER),
+        until_ms,
+        detail,
+        limit: u64::MAX,
+    }
+    .body()
+}
+
+fn admit_provider(is_admitted: bool) -> Body {
+    Membership::SetDataProvider {
+        account: account(PROVIDER),
+        is_admitted,
+    }
+    .body()
+}
+
+fn invited_by(referrer: u8) -> Body {
+    Growth::Accept {
+        referrer: account(referrer),
+    }
+    .body()
+}
+
+impl Chain {
+    /// `TEA` shares its sales with a provider, and the beneficiaries have WMALL.
+    fn selling() -> Self {
+        let mut chain = Self::with_shops().upgraded();
+        chain.ok(COUNCIL, admit(PROVIDER, Role::Holder));
+        chain.ok(COUNCIL, admit_provider(true));
+        chain.ok(PROVIDER, Mall::OfferReports(REPORT_PRICES).body());
+        chain.ok(
+            TEA,
+            Mall::ShareSales {
+                provider: Some(account(PROVIDER)),
+            }
+            .body(),
+        );
+        let outputs = FUNDERS
+            .map(|(who, _)| (account(who), 100_000 * ONE_WMALL))
+            .into();
+        chain.ok(
+            NOODLE,
+            Act::Transfer {
+                asset: WMALL,
+                outputs,
+            }
+            .body(),
+        );
+        chain
+    }
+
+    /// Has each of these buyers order and keep its goods, in four blocks.
+    fn sell_to(&mut self, all: impl Iterator<Item = (u8, Vec<(&'static str, u32)>)>) {
+        let all = Vec::from_iter(all);
+        let placed = all
+            .iter()
+            .map(|(who, lines)| self.by(*who, order(purchase(lines))))
+            .collect();
+        self.run(placed);
+        let id = |who| {
+            self.mall::<Vec<mall::Order>>(Query::Purchases {
+                buyer: account(who),
+                before: None,
+            })[0]
+                .id
+        };
+        let orders = Vec::from_iter(all.iter().map(|(who, _)| (*who, id(*who))));
+        for next in [Step::Accept, ship()] {
+            let first = self.by(TEA, open_shop()).unsigned;
+            let steps = orders.iter().zip(first.nonce..).map(|((_, id), nonce)| {
+                signed(
+                    Unsigned {
+                        nonce,
+                        body: step(*id, next.clone()),
+                        ..first.clone()
+                    },
+                    &[TEA],
+                )
+            });
+            self.run(steps.collect());
+        }
+        let closed = orders
+            .iter()
+            .map(|(who, id)| self.by(*who, step(*id, Step::Close)))
+            .collect();
+        self.run(closed);
+        self.pass(1);
+    }
+
+    fn provider_reports(&self) -> Vec<ProviderReport> {
+        self.mall(Query::ProviderReports {
+            provider: account(PROVIDER),
+            member: account(NOODLE),
+            at_ms: u64::MAX,
+        })
+    }
+
+    fn contributor(&self, who: u8) -> Contributor {
+        self.ask("growth", json!({ "account": account(who) }))
+    }
+
+    fn stated(&self, who: u8, heading: Heading) -> u64 {
+        let lines = self
+            .contributor(who)
+            .statements
+            .into_iter()
+            .flat_map(|statement| statement.lines);
+        lines
+            .filter(|line| line.heading == heading)
+            .map(|line| line.units)
+            .sum()
+    }
+}
+
+#[test]
+fn the_longest_order_fits_with_a_location_sale_prices_and_a_provider() {
+    let mut chain = Chain::selling();
+    chain.ok(
+        TEA,
+        policy(Policy {
+            methods: vec![pick_up()],
+            locations: vec!["门店".into()],
+            ..Policy::default()
+        }),
+    );
+    super::orders::run_the_longest_order(chain, |chain, skus| {
+        chain.ok(
+            TEA,
+            inventory(
+                "门店",
+                Movement::Count,
+                &Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), 9))),
+            ),
+        );
+        let markdowns = skus
+            .iter()
+            .map(|sku| Markdown {
+                sku: sku.clone(),
+                sale: None,
+            })
+            .collect();
+        chain.ok(
+            TEA,
+            Mall::SetSales {
+                merchant: account(TEA),
+                markdowns,
+            }
+            .body(),
+        );
+    });
+}
+
+#[test]
+fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
+    let mut chain = Chain::selling();
+    let merchant = account(TEA);
+    let coupon = Coupon {
+        code: "A".into(),
+        discount: Discount::Share(1),
+        min_total: 0,
+        from_ms: 0,
+        until_ms: u64::MAX,
+        max_uses: None,
+        per_buyer: None,
+    };
+    chain.ok(ALICE, order(purchase(&[("mug", 1)])));
+    for act in [
+        Mall::SetPolicy {
+            merchant,
+            policy: Policy::default(),
+        },
+        Mall::SetSales {
+            merchant,
+            markdowns: vec![Markdown {
+                sku: "mug".into(),
+                sale: None,
+            }],
+        },
+        Mall::SetServices {
+            merchant,
+            skus: vec!["mug".into()],
+            is_service: true,
+        },
+        Mall::SetCoupon { merchant, coupon },
+        Mall::EndCoupon {
+            merchant,
+            code: "a".into(),
+        },
+        Mall::Block {
+            merchant,
+            buyer: account(ALICE),
+            is_blocked: true,
+        },
+    ] {
+        assert!(crate::check(&act.body(), 3).is_err());
+        assert_eq!(
+            [NOODLE, TILL, FINANCE].map(|who| chain.code(who, act.body()) == 0),
+            [false, false, true]
+        );
+    }
+    chain.fails(
+        TEA,
+        inventory("attic", Movement::Receipt, &[("mug", 1)]),
+        "unknown_location",
+    );
+    chain.fails(
+        TEA,
+        Mall::ShareSales {
+            provider: Some(account(NOODLE)),
+        }
+        .body(),
+        "not_data_provider",
+    );
+    chain.fails(PROVIDER, admit_provider(true), "not_council");
+    assert_ne!(
+        chain.code(ALICE, inventory("", Movement::Receipt, &[("mug", 1)])),
+        0
+    );
+    chain.ok(
+        TEA,
+        policy(Policy {
+            locations: vec!["attic".into()],
+            ..Policy::default()
+        }),
+    );
+    chain.ok(
+        TILL,
+        inventory("", Movement::MoveTo("attic".into()), &[("mug", 2)]),
+    );
+    chain.ok(TEA, policy(Policy::default()));
+    chain.ok(
+        TILL,
+        inventory("attic", Movement::MoveTo(String::new()), &[("mug", 2)]),
+    );
+    chain.ok(TILL, inventory("", Movement::Count, &[("mug", 7)]));
+    let records: Vec<StockRecord> = chain.mall(Query::StockRecords {
+        merchant,
+        before: None,
+    });
+    assert_eq!(
+        (
+            records[0].by,
+            records[0].lines[0].before,
+            records[0].lines[0].quantity
+        ),
+        (account(TILL), 10, 7)
+    );
+}
+
+#[test]
+fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
+    let mut chain = Chain::selling();
+    let key = IssuerKey::of_seed(&[3; 32]).unwrap();
+    let issuer = account(GATEWAY);
+    let purpose = PurposeId {
+        owner: account(TEA),
+        name: "buyers".into(),
+    };
+    let requires = vec![Some("yes".to_string())];
+    let terms = PurposeTerms {
+        issuer,
+        requires: requires.clone(),
+        until_ms: 99 * DAY,
+        options: Vec::new(),
+        allowance: None,
+    };
+    let verify = |is_anonymous| {
+        policy(Policy {
+            verification: Some(Verification {
+                purpose: purpose.clone(),
+                is_anonymous,
+            }),
+            ..Policy::default()
+        })
+    };
+    let mut limited = product("rare", 100, 9);
+    limited.variants[0].limit = Some(1);
+    chain.ok(TEA, list(TEA, vec![limited]));
+    chain.ok(
+        GATEWAY,
+        Credentials::Found(Issuer {
+            key: key.public(),
+            attributes: vec!["adult".into()],
+        })
+        .body(),
+    );
+    chain.ok(
+        TEA,
+        Credentials::Open {
+            name: "buyers".into(),
+            terms,
+        }
+        .body(),
+    );
+    let buy = |sku| order(purchase(&[(sku, 1)]));
+    let week = week_of(chain.time());
+
+    chain.ok(TEA, verify(false));
+    let plain = |(who, value): (u8, &str)| WeeklyCertificate {
+        holder: account(who),
+        week,
+        values: vec![value.into()],
+        signature: Vec::new(),
+    };
+    chain.ok(
+        GATEWAY,
+        Credentials::Certify {
+            certificates: [(ALICE, "yes"), (BOB, "no")].map(plain).into(),
+        }
+        .body(),
+    );
+    chain.ok(ALICE, buy("mug"));
+    [BOB, NOODLE]
+        .into_iter()
+        .for_each(|who| chain.fails(who, buy("mug"), "not_verified"));
+    let mut later = chain.copy();
+    later.pass(7 * DAY);
+    later.fails(ALICE, buy("mug"), "not_verified");
+
+    chain.ok(TEA, verify(true));
+    chain.fails(ALICE, buy("mug"), "not_verified");
+    let (secret, request) = credential::request().unwrap();
+    let header = header(&chain.id.0.0, &issuer);
+    let messages = Vec::from_iter(
+        messages(week, requires.iter().map(Option::as_ref))
+            .into_iter()
+            .flatten(),
+    );
+    let signature = key.sign(&request, &header, &messages).unwrap();
+    let held = Credential {
+        issuer_key: key.public(),
+        header,
+        messages,
+        signature,
+        secret,
+    };
+    let context = purpose.context(&chain.id.0.0);
+    let enrol = |chain: &mut Chain, who| {
+        let show = |binding: &_| held.show(binding, &context, &[0, 1]);
+        let pseudonym = show(&[0; 32]).unwrap().0;
+        let shown = Enrol {
+            purpose: purpose.clone(),
+            issuer,
+            issuer_key: key.public(),
+            week,
+            disclosed: requires.clone(),
+            pseudonym,
+            proof: Vec::new(),
+        };
+        let mut unsigned = chain.by(who, Credentials::Enrol(shown).body()).unsigned;
+        crate::add_proof(&mut unsigned, |binding| Ok(show(binding)?.1)).unwrap();
+        assert_eq!(chain.one(signed(unsigned, &[who])).unwrap().0, 0);
+    };
+    enrol(&mut chain, ALICE);
+    chain.ok(ALICE, buy("rare"));
+    enrol(&mut chain, BOB);
+    chain.fails(BOB, buy("rare"), "buyer_limit");
+    chain.ok(ALICE, step(2, Step::Cancel));
+    chain.ok(BOB, buy("rare"));
+    chain.ok(
+        TEA,
+        Mall::Block {
+            merchant: account(TEA),
+            buyer: account(BOB),
+            is_blocked: true,
+        }
+        .body(),
+    );
+    enrol(&mut chain, NOODLE);
+    chain.fails(NOODLE, buy("mug"), "buyer_blocked");
+}
+
+#[test]
+fn ratings_count_earlier_orders_once_and_follow_the_formula() {
+    let mut chain = Chain::with_shops();
+    chain.buy_and_close(ALICE, &[("mug", 1)]);
+    chain.ok(ALICE, order(purchase(&[("mug", 1)])));
+    chain.ok(TEA, step(2, Step::Accept));
+    let mut chain = chain.upgraded();
+    chain.pass(31 * DAY);
+    chain.ok(TEA, award(TEA, "large", wallet(BOB), 100_000));
+    chain.pass(31 * DAY);
+    let customers = |chain: &Chain| {
+        chain.mall::<Vec<ShopCustomer>>(Query::Customers {
+            merchant: account(TEA),
+            after: None,
+        })
+    };
+    let [alice] = &customers(&chain)[..] else {
+        panic!()
+    };
+    assert_eq!(
+        (alice.orders, alice.spent, alice.score),
+        (2, 10_000, 100 * 6 / 11)
+    );
+    let CreditRating {
+        score,
+        conduct,
+        covered_periods,
+        short_periods,
+    } = chain.mall(Query::ShopRating(account(TEA)));
+    assert_eq!(
+        [
+            conduct.closed,
+            conduct.unshipped,
+            covered_periods,
+            short_periods
+        ],
+        [1; 4]
+    );
+    assert_eq!(score, 100 * (5 + 2) / (10 + 2 + 2 + 5));
+    chain.pass(400 * DAY);
+    assert_eq!(customers(&chain), []);
+}
+
+#[test]
+fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
+    let mut chain = Chain::selling();
+    let mut goods = ["mug", "pot", "cup", "oolong"].map(|sku| product(sku, 100, 99));
+    goods[3].details.category = "Tea".into();
+    chain.ok(TEA, list(TEA, goods.into()));
+    let basket = |who: u8| {
+        (
+            who,
+            vec![
+                ("mug", 1),
+                (["pot", "cup"][usize::from(who % 2)], 2),
+                ("oolong", 1),
+            ],
+        )
+    };
+    chain.new_buyers(20);
+    chain.sell_to((100..119).map(basket));
+    assert_eq!(chain.provider_reports(), []);
+    chain.sell_to(
+        [
+            (119, vec![("mug", 1), ("cup", 2)]),
+            (100, vec![("oolong", 1)]),
+        ]
+        .into_iter(),
+    );
+    chain.ok(TEA, Mall::ShareSales { provider: None }.body());
+    chain.buy_and_close(ALICE, &[("oolong", 1), ("mug", 1)]);
+    let until_ms = chain.provider_reports()[0].until_ms;
+    chain.fails(NOODLE, buy_report(until_ms, Detail::Market), "no_report");
+    chain.pass_until(until_ms);
+    let rows = |chain: &Chain, detail| {
+        let query = Query::ProviderReport {
+            provider: account(PROVIDER),
+            member: account(NOODLE),
+            until_ms,
+            detail,
+        };
+        let rows = chain.mall::<Option<Vec<ReportRow>>>(query)?;
+        Some(json!(Vec::from_iter(rows.into_iter().map(|row| (
+            row.category,
+            row.product,
+            row.units
+        )))))
+    };
+    chain.ok(NOODLE, buy_report(until_ms, Detail::Category));
+    assert_eq!(
+        rows(&chain, Detail::Market),
+        Some(json!([[null, null, 60]]))
+    );
+    assert_eq!(
+        rows(&chain, Detail::Category),
+        Some(json!([["Gifts", null, 60]]))
+    );
+    assert_eq!(rows(&chain, Detail::Product), None);
+    chain.ok(NOODLE, buy_report(until_ms, Detail::Product));
+    assert_eq!(
+        rows(&chain, Detail::Product),
+        Some(json!([["Gifts", null, 40], ["Gifts", "mug", 20]]))
+    );
+    assert_eq!(
+        [
+            chain.has(PROVIDER, POINT),
+            chain.stated(PROVIDER, Heading::ReportsSold)
+        ],
+        [19_600; 2]
+    );
+    chain.pass(440 * DAY);
+    assert_eq!(
+        (chain.provider_reports(), rows(&chain, Detail::Market)),
+        (vec![], None)
+    );
+}
+
+#[test]
+fn trading_with_oneself_loses_even_if_the_market_price_rises() {
+    let mut chain = Chain::selling();
+    let units = 100_000 * ONE_WMALL;
+    let campaign = Campaign {
+        community: units,
+        marketing: units,
+        rate_bps: 9000,
+        half_life_ms: 999 * DAY,
+        price: TICK,
+    };
+    chain.fails(TEA, Growth::Start(campaign).body(), "not_council");
+    chain.ok(COUNCIL, Growth::Start(campaign).body());
+    FUNDERS.into_iter().for_each(|(who, pool)| {
+        chain.ok(
+            who,
+            Growth::Fund {
+                pool,
+                units,
+                reference: String::new(),
+            }
+            .body(),
+        )
+    });
+    chain.ok(COUNCIL, admit(REFERRER, Role::Community));
+    chain.ok(
+        TEA,
+        Rewards::Join {
+            community: Some(account(REFERRER)),
+        }
+        .body(),
+    );
+    chain.ok(ALICE, invited_by(BOB));
+    let earned =
+        |chain: &Chain| [TEA, ALICE, BOB, REFERRER].map(|who| chain.contributor(who).claimable);
+    for ticks in [1, 50] {
+        chain.ok(TEA, place(terms(Side::Sell, 10_000, ticks)));
+        let commission = Some(Commission {
+            broker: account(BROKER),
+            bps: 10,
+        });
+        chain.ok(
+            BOB,
+            place(Terms {
+                commission,
+                ..terms(Side::Buy, 10_000, ticks)
+            }),
+        );
+        chain.pass(MINUTE);
+        let before: u64 = earned(&chain).iter().sum();
+        let id = chain.buy_and_close(ALICE, &[("pot", 5)]);
+        let fee = chain.order(id).order.payout.unwrap().fee;
+        let reward = (earned(&chain).iter().sum::<u64>() - before) * ticks / ONE_WMALL;
+        // Dividends, the buyback and the largest reward for trade can return 85% of a fee.
+        assert!(
+            (fee * 13 / 100..fee * 15 / 100).contains(&reward),
+            "{reward} of {fee}"
+        );
+        chain.pass(2 * DAY);
+        let overview: crate::growth::GrowthOverview =
+            chain.ask("growth", json!({ "overview": { "at_ms": chain.time() } }));
+        assert_eq!(
+            (overview.price, overview.community.spent),
+            (ticks * TICK, 0),
+            "the price stays, and one fee is hidden"
+        );
+    }
+    assert!(!earned(&chain).contains(&0));
+    assert_eq!(
+        [
+            chain.stated(BROKER, Heading::Brokerage),
+            chain.has(BROKER, POINT)
+        ],
+        [510; 2]
+    );
+    chain.ok(NOODLE, set_mode(NOODLE, FeeMode::Spread));
+    chain.ok(BOB, buy(NOODLE, 10_000));
+    assert!(
+        chain.stated(BOB, Heading::ActivityRewards) > 0,
+        "a spread is a fee"
+    );
+}
+
+#[test]
+fn an_advertisers_statements_account_for_every_bid() {
+    let mut chain = Chain::selling();
+    let before = chain.has(TEA, WMALL);
+    for month in 1..=3 {
+        chain.ok(TEA, bid(TEA, &Target::Banner, "mug", 5 * ONE_WMALL));
+        assert_eq!(chain.contributor(TEA).statements.len(), month);
+        let held =
+            chain.stated(TEA, Heading::BidsPlaced) - chain.stated(TEA, Heading::BidsReturned);
+        assert_eq!([held, before - chain.has(TEA, WMALL)], [5 * ONE_WMALL; 2]);
+        chain.pass(31 * DAY);
+    }
+}

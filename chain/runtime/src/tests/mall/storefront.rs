@@ -1,0 +1,429 @@
+//! Tests the catalogue, search, advertising and market reports.
+
+use crate::mall::{Auction, Category, Group, Report, Results, Search};
+use crate::tests::fixtures::shops::*;
+
+fn named(code: &str, name: &str, category: &str) -> Listing {
+    let mut listing = product(code, 100, 100);
+    listing.details.name = name.into();
+    listing.details.category = category.into();
+    listing
+}
+
+impl Chain {
+    /// Returns the codes on all pages of a search. Paid places have an asterisk.
+    fn find(&self, mut search: Search) -> Vec<String> {
+        let mut codes = Vec::new();
+        loop {
+            let Results { offers, next } = self.mall(Query::Search(Search {
+                at_ms: self.time(),
+                ..search.clone()
+            }));
+            codes.extend(
+                offers
+                    .into_iter()
+                    .map(|offer| offer.product.details.code + offer.bid.map_or("", |_| "*")),
+            );
+            if next.is_none() {
+                return codes;
+            }
+            search.from = next;
+        }
+    }
+
+    fn find_text(&self, text: &str) -> Vec<String> {
+        self.find(Search {
+            text: text.into(),
+            ..Search::default()
+        })
+    }
+
+    fn set_parameter(&mut self, name: &str, value: u64) {
+        self.ok(COUNCIL, set(name, value));
+        self.ok(
+            COUNCIL,
+            Decision::Membership {
+                keys: SEATS.map(public).into(),
+                joining: vec![],
+            }
+            .body(),
+        );
+        self.pass(1);
+    }
+}
+
+#[test]
+fn only_the_right_keys_change_a_shop() {
+    let base = Chain::with_shops();
+    let merchant = account(TEA);
+    let restock = Mall::Stock {
+        merchant,
+        sku: "mug".into(),
+        change: StockChange::Add(1),
+        reference: "r".into(),
+    };
+    for (body, may) in [
+        (open_shop(), &[TEA, NOODLE][..]),
+        (Mall::Unstake.body(), &[TEA, NOODLE]),
+        (list(TEA, vec![product("cup", 1, 1)]), &[TEA, FINANCE]),
+        (
+            Mall::Delist {
+                merchant,
+                skus: vec!["mug".into()],
+            }
+            .body(),
+            &[TEA, FINANCE],
+        ),
+        (restock.body(), &[TEA, FINANCE, TILL]),
+        (bid(TEA, &Target::Banner, "mug", ONE_WMALL), &[TEA]),
+    ] {
+        for who in [TEA, NOODLE, FINANCE, TILL, ALICE, ARBITER, COUNCIL] {
+            assert_eq!(
+                base.copy().code(who, body.clone()) == 0,
+                may.contains(&who),
+                "{} by {who}",
+                crate::describe(&body)
+            );
+        }
+    }
+}
+
+#[test]
+fn a_listing_updates_a_product_and_keeps_its_other_variants() {
+    let mut chain = Chain::with_shops();
+    chain.ok(ALICE, order(purchase(&[("mug", 3)])));
+    let mut large = named("mug", "Mug", "Kitchen");
+    large.variants[0].sku = "mug-xl".into();
+    large.details.return_days = 30;
+    chain.ok(TEA, list(TEA, vec![large.clone()]));
+    chain.ok(
+        BOB,
+        order(Purchase {
+            min_return_days: 30,
+            ..purchase(&[("mug", 1), ("mug-xl", 1)])
+        }),
+    );
+    assert_eq!(chain.order(1).lines[0].return_days, 7);
+    chain.ok(TEA, list(TEA, vec![product("mug", 5, 6)]));
+    assert_eq!(
+        chain.stock("mug"),
+        Stock {
+            received: 6,
+            available: 2,
+            reserved: 4,
+            sold: 0
+        }
+    );
+
+    large.details.code = "other".into();
+    assert_eq!(chain.code(TEA, list(TEA, vec![large.clone()])), 1714);
+    chain.ok(
+        TEA,
+        Mall::Delist {
+            merchant: account(TEA),
+            skus: vec!["mug-xl".into()],
+        }
+        .body(),
+    );
+    chain.ok(TEA, list(TEA, vec![large]));
+    assert_eq!(chain.stock("mug-xl").reserved, 1);
+    for flawed in [
+        product("", 1, 1),
+        product("a\n", 1, 1),
+        product("free", 0, 1),
+        named("a", "A", "--"),
+    ] {
+        assert_eq!(
+            chain.code(TEA, list(TEA, vec![flawed])),
+            Code::OutOfBounds as u16
+        );
+    }
+}
+
+#[test]
+fn search_matches_a_plain_filter_and_follows_ratings() {
+    let mut chain = Chain::with_shops();
+    let name = |number: u32| {
+        [(2, "Red"), (3, "big"), (5, "cups")]
+            .map(|(of, word)| if number.is_multiple_of(of) { word } else { "-" })
+            .join(" ")
+    };
+    for (merchant, numbers) in [(TEA, 0..60), (NOODLE, 60..120)] {
+        let listing = |number| {
+            named(
+                &format!("p{number}"),
+                &name(number),
+                ["Home & Garden", "home garden", "Toys"][number as usize % 3],
+            )
+        };
+        chain.ok(merchant, list(merchant, numbers.map(listing).collect()));
+    }
+    let codes = |holds: fn(&u32) -> bool| {
+        Vec::from_iter((0..120).filter(holds).map(|number| format!("p{number}")))
+    };
+    assert_eq!(chain.find_text("RED"), codes(|number| number % 2 == 0));
+    assert_eq!(
+        chain.find_text("cup, big red"),
+        codes(|number| number % 30 == 0)
+    );
+    assert_eq!(
+        (
+            chain.find_text("red teapot").len(),
+            chain.find_text("").len()
+        ),
+        (0, 122)
+    );
+    let filtered = Search {
+        text: "red".into(),
+        category: Some("toys".into()),
+        merchant: Some(account(NOODLE)),
+        ..Search::default()
+    };
+    assert_eq!(
+        chain.find(filtered),
+        codes(|number| number % 6 == 2 && *number >= 60)
+    );
+    let categories = [("Gifts", 2), ("Home & Garden", 80), ("Toys", 40)];
+    assert_eq!(
+        chain.mall::<Vec<Category>>(Query::Categories),
+        categories.map(|(name, products)| Category {
+            name: name.into(),
+            products
+        })
+    );
+
+    let id = chain.buy_and_close(ALICE, &[("p0", 1), ("p30", 1)]);
+    for (next, code) in [
+        (rate("p0", 6), 18),
+        (rate("p1", 5), 18),
+        (rate("p0", 1), 0),
+        (rate("p0", 5), 1710),
+        (rate("p30", 5), 0),
+    ] {
+        assert_eq!(chain.code(ALICE, step(id, next)), code);
+    }
+    assert_eq!(chain.find_text("cup big red"), ["p30", "p60", "p90", "p0"]);
+    chain.ok(NOODLE, Mall::Close.body());
+    chain.ok(
+        TEA,
+        Mall::Delist {
+            merchant: account(TEA),
+            skus: vec!["p30".into()],
+        }
+        .body(),
+    );
+    assert_eq!(chain.find_text("cup big red"), ["p0"]);
+}
+
+#[test]
+fn chinese_words_are_found_and_auctioned_without_an_index_in_the_state() {
+    let mut chain = Chain::with_shops();
+    let long = "明前特级正宗杭州西湖龙井浓香型高山春季手工炒制罐装送长辈礼盒绿茶";
+    chain.ok(
+        TEA,
+        list(
+            TEA,
+            vec![
+                named("table", "绿色茶几", "家具"),
+                named("cable", "ＵＳＢ线 ŁÓDŹ", "家具"),
+            ],
+        ),
+    );
+    chain.ok(
+        TEA,
+        list(
+            TEA,
+            (0..64)
+                .map(|number| named(&format!("p{number}"), &long[..69], "礼品"))
+                .collect(),
+        ),
+    );
+    let mut chain = chain.upgraded();
+    chain.ok(TEA, list(TEA, vec![named("green", long, "饮料")]));
+    for (text, code) in [
+        ("绿茶", "green"),
+        ("龙井绿茶", "green"),
+        ("龙井茶", "green"),
+        ("几", "table"),
+        ("usb łódź", "cable"),
+        ("Ｕsb线", "cable"),
+    ] {
+        assert_eq!(chain.find_text(text), [code], "{text}");
+    }
+    let on = |keyword: &str| bid(TEA, &Target::Keyword(keyword.into()), "mug", ONE_WMALL);
+    assert_eq!(chain.code(TEA, on("绿 茶")), Code::OutOfBounds as u16);
+    chain.ok(TEA, on("绿茶"));
+    chain.pass(7 * DAY);
+    assert_eq!(chain.find_text("龙井绿茶"), ["mug*", "green"]);
+    assert_eq!(chain.find_text("茶几"), ["table"]);
+    let index = wmall_ledger::Table::<Position, ()>::new(17, "index");
+    assert!(!chain.state.keys().any(|key| index.contains(key)));
+}
+
+#[test]
+fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
+    for is_income in [false, true] {
+        let mut chain = Chain::with_shops();
+        let keyword = Target::Keyword("MUGS".into());
+        chain.set_parameter("mall.ad_income", is_income.into());
+        chain.ok(
+            NOODLE,
+            list(
+                NOODLE,
+                vec![
+                    named("bowl", "Bowl", "Gifts"),
+                    named("plain", "Plain mug", "Gifts"),
+                ],
+            ),
+        );
+        let id = chain.buy_and_close(ALICE, &[("mug", 1)]);
+        chain.ok(ALICE, step(id, rate("mug", 5)));
+        let balances = |chain: &Chain| {
+            [account(TEA), account(NOODLE), treasury()].map(|of| chain.held(&of, WMALL) as i64)
+        };
+        let before = balances(&chain);
+        let change = |chain: &Chain| {
+            Vec::from_iter(
+                balances(chain)
+                    .into_iter()
+                    .zip(before)
+                    .map(|(now, before)| (now - before) / ONE_WMALL as i64),
+            )
+        };
+        assert_eq!(
+            chain.code(
+                TEA,
+                bid(TEA, &Target::Keyword("big mug".into()), "mug", ONE_WMALL)
+            ),
+            18
+        );
+        assert_eq!(
+            chain.code(TEA, bid(TEA, &keyword, "mug", ONE_WMALL - 1)),
+            1712
+        );
+        chain.ok(TEA, bid(TEA, &keyword, "mug", 40 * ONE_WMALL));
+        chain.ok(TEA, bid(TEA, &keyword, "mug", 95 * ONE_WMALL));
+        assert_eq!(
+            chain.code(TEA, bid(TEA, &keyword, "mug", 50 * ONE_WMALL)),
+            1712
+        );
+        chain.ok(NOODLE, bid(NOODLE, &keyword, "bowl", 100 * ONE_WMALL));
+        assert_eq!(
+            (change(&chain), chain.find_text("mug")),
+            (vec![-95, -100, 0], vec!["mug".into(), "plain".into()])
+        );
+
+        let auction = chain
+            .mall::<Vec<Auction>>(Query::Bids(account(TEA)))
+            .remove(0);
+        assert_eq!(
+            (auction.from_ms, auction.until_ms),
+            (4 * DAY, 11 * DAY),
+            "1970-01-05 was a Monday"
+        );
+        chain.pass_until(auction.from_ms);
+        let paid = vec![-1, -95, if is_income { 96 } else { 0 }];
+        // 95 × 3.33 exceeds 100 × 3.00.
+        assert_eq!(
+            (change(&chain), chain.find_text("mug").join(" ")),
+            (paid.clone(), "mug* bowl* plain".into())
+        );
+        chain.pass_until(auction.until_ms);
+        assert_eq!(change(&chain), if is_income { paid } else { vec![0; 3] });
+        assert_eq!(
+            (
+                chain.find_text("mug").join(" "),
+                chain.mall::<Vec<Auction>>(Query::Bids(account(TEA)))
+            ),
+            ("mug plain".into(), vec![])
+        );
+    }
+}
+
+#[test]
+fn a_bid_below_the_price_setter_is_returned_immediately() {
+    let mut chain = Chain::with_shops();
+    chain.set_parameter("mall.ad_places", 1);
+    chain.ok(COUNCIL, admit(BOB, Role::Merchant));
+    chain.ok(GATEWAY, attest(BOB, STAKE, "stake"));
+    chain.ok(TEA, give(account(BOB), WMALL, 9 * ONE_WMALL));
+    [deposit(BOB, REQUIRED), create_points("BOB", 0), open_shop()]
+        .into_iter()
+        .for_each(|body| chain.ok(BOB, body));
+    for (who, whole) in [(BOB, 2), (NOODLE, 3), (TEA, 3)] {
+        chain.ok(who, list(who, vec![product("ad", 1, 1)]));
+        chain.ok(who, bid(who, &Target::Banner, "ad", whole * ONE_WMALL));
+    }
+    assert_eq!(
+        (
+            chain.has(BOB, WMALL),
+            chain.code(BOB, bid(BOB, &Target::Banner, "ad", 3 * ONE_WMALL))
+        ),
+        (9 * ONE_WMALL, 1712)
+    );
+    chain.pass(5 * DAY);
+    let banners: Vec<mall::Offer> = chain.mall(Query::Banners {
+        at_ms: chain.time(),
+    });
+    assert_eq!(
+        Vec::from_iter(banners.iter().map(|offer| offer.product.merchant)),
+        [account(NOODLE)]
+    );
+    assert_eq!(chain.held(&pot(17, "bids"), WMALL), 3 * ONE_WMALL);
+}
+
+#[test]
+fn a_market_report_is_sold_after_its_period_and_hides_small_groups() {
+    let mut chain = Chain::with_shops();
+    chain.ok(
+        TEA,
+        list(
+            TEA,
+            vec![named("kite", "Kite", "Toys"), named("hat", "Hat", "Hats")],
+        ),
+    );
+    let buyers = chain.new_buyers(20);
+    for who in buyers.clone().skip(1) {
+        chain.buy_and_close(who, &[("kite", 2), ("hat", 1)]);
+    }
+    // More orders of the same buyers do not make a group.
+    chain.buy_and_close(buyers.end - 1, &[("hat", 1)]);
+    chain.buy_and_close(buyers.start, &[("kite", 1)]);
+    let merchant = account(NOODLE);
+    let until_ms = 4 * DAY;
+    let buy = |limit| {
+        Mall::BuyReport {
+            merchant,
+            until_ms,
+            limit,
+        }
+        .body()
+    };
+    let read =
+        |chain: &Chain| chain.mall::<Option<Vec<Group>>>(Query::Report { merchant, until_ms });
+    assert_eq!(chain.code(NOODLE, buy(u64::MAX)), 1713);
+    chain.pass_until(until_ms);
+    let offered: Vec<Report> = chain.mall(Query::Reports {
+        merchant,
+        at_ms: chain.time(),
+    });
+    assert_eq!(
+        (offered.len(), offered[0].price, read(&chain)),
+        (1, 500_000, None)
+    );
+    let before = chain.has(NOODLE, POINT);
+    assert_eq!(
+        [499_999, 500_000, 500_000].map(|limit| chain.code(NOODLE, buy(limit))),
+        [1705, 0, 0]
+    );
+    assert_eq!(before - chain.has(NOODLE, POINT), 500_000);
+    assert_eq!(
+        read(&chain),
+        Some(vec![Group {
+            category: "Toys".into(),
+            buyers: 20,
+            units: 39,
+            sales: 3900
+        }])
+    );
+}

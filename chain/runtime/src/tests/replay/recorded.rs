@@ -1,0 +1,447 @@
+//! Replays the chains in `golden/recorded-PROTOCOL.bin`, and checks that they cover every action.
+//!
+//! `make record-chains` selects them from the chains that the other tests run. They keep their transactions and
+//! zero-knowledge proofs as bytes, so a change to a test or to a prover does not change them.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the files are test data, and no input of the ledger"
+)]
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use bincode::{Decode, Encode};
+use serde_json::Value;
+use wmall_ledger::{
+    Context, LedgerEvent, ModuleParameter, NEWEST_PROTOCOL, Reader, Runtime, decode,
+};
+
+use super::recorder::{self, RecordedBlock, Recording};
+use crate::framework::registry::Registry;
+use crate::tests::*;
+
+/// The BLAKE3 hash of each released protocol's file. These files never change.
+const RELEASED: [(u16, &str); 3] = [
+    (
+        2,
+        "3b9828183bfa02e4bfdeacd9df0c1816b42f160ab5d99296a557bc8515ffd949",
+    ),
+    (
+        3,
+        "076c085ca251f661bef7778d396d41e2a803c7c0b66550661f54fba1ed265149",
+    ),
+    (
+        4,
+        "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49",
+    ),
+];
+/// A case that needs more blocks than this is left out.
+const MAX_BYTES_PER_CASE: usize = 24_000;
+/// The selection ends before the file reaches the repository's limit.
+const MAX_FILE_BYTES: usize = 1_000_000;
+/// A successful action counts as this many other cases, so that all of them fit into the file.
+const SUCCESS_WEIGHT: usize = 16;
+
+/// Something that a block exercises. `variant` is the index in the module's `Act` or `Due`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Case {
+    Action {
+        module: &'static str,
+        variant: u32,
+        code: u16,
+    },
+    Scheduled {
+        module: &'static str,
+        variant: u32,
+        code: u16,
+    },
+    /// The ledger's own scheduled action.
+    HoldExpired,
+    /// A path in the JSON of a successful action or of an event. This tells nested variants and options apart.
+    Field(String),
+}
+
+impl Case {
+    fn weight(&self) -> usize {
+        match self {
+            Self::Action { code: 0, .. } | Self::Scheduled { code: 0, .. } => SUCCESS_WEIGHT,
+            _ => 1,
+        }
+    }
+}
+
+fn file_of(protocol: u16) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("golden/recorded-{protocol}.bin"))
+}
+
+/// The contents of a file. Most chains start with the same blocks, so it has each block once.
+#[derive(Default, Encode, Decode)]
+struct Packed {
+    blocks: Vec<RecordedBlock>,
+    /// Each chain without its blocks, and the indexes of those blocks.
+    chains: Vec<(Recording, Vec<u16>)>,
+}
+
+impl Packed {
+    fn add(&mut self, mut recording: Recording) {
+        let index_of = |block: RecordedBlock| {
+            let index = self
+                .blocks
+                .iter()
+                .position(|known| known.hash == block.hash)
+                .unwrap_or_else(|| {
+                    self.blocks.push(block);
+                    self.blocks.len() - 1
+                });
+            u16::try_from(index).unwrap()
+        };
+        let indexes = recording.blocks.drain(..).map(index_of).collect();
+        self.chains.push((recording, indexes));
+    }
+
+    fn recordings(&self) -> impl Iterator<Item = Recording> {
+        self.chains.iter().map(|(chain, indexes)| Recording {
+            blocks: indexes
+                .iter()
+                .map(|index| self.blocks[usize::from(*index)].clone())
+                .collect(),
+            ..chain.clone()
+        })
+    }
+}
+
+fn variant_of(payload: &[u8], variants: u32) -> u32 {
+    payload
+        .first_chunk()
+        .filter(|_| variants > 1)
+        .map_or(0, |index| u32::from_le_bytes(*index))
+}
+
+fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<Case>) {
+    match value {
+        Value::Object(fields) => {
+            fields
+                .iter()
+                .for_each(|(name, value)| add_fields(&format!("{path}.{name}"), value, cases));
+        }
+        Value::Array(items) => items.iter().for_each(|item| add_fields(path, item, cases)),
+        Value::Null | Value::Bool(_) => cases.extend([Case::Field(format!("{path}={value}"))]),
+        // A variant without data is a string.
+        Value::String(word)
+            if word.len() > 2 && word.chars().all(|c| c.is_ascii_lowercase() || c == '_') =>
+        {
+            cases.insert(Case::Field(format!("{path}={word}")));
+        }
+        _ => cases.extend([Case::Field(path.into())]),
+    }
+}
+
+/// [`Modules`], and the scheduled actions that it has run. Their receipts do not name their variants.
+#[derive(Default)]
+struct Observed(RefCell<BTreeSet<Case>>);
+
+impl Runtime for Observed {
+    fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
+        let result = Modules.run_due(act, context);
+        if let Ok(module) = crate::framework::registry::find(act.module) {
+            self.0.borrow_mut().insert(Case::Scheduled {
+                module: module.name,
+                variant: variant_of(&act.payload, (module.due_variants)()),
+                code: result.err().unwrap_or(0),
+            });
+        }
+        result
+    }
+
+    fn run(&self, transaction: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16> {
+        Modules.run(transaction, context)
+    }
+
+    fn serve(&self, caller: u16, request: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
+        Modules.serve(caller, request, context)
+    }
+
+    fn is_duty(&self, unsigned: &Unsigned) -> bool {
+        Modules.is_duty(unsigned)
+    }
+
+    fn since(&self, module: u16) -> u16 {
+        Modules.since(module)
+    }
+
+    fn needs_permit(&self, body: &Body) -> bool {
+        Modules.needs_permit(body)
+    }
+
+    fn is_follow_up(&self, body: &Body) -> bool {
+        Modules.is_follow_up(body)
+    }
+
+    fn exemption(&self, unsigned: &Unsigned) -> wmall_ledger::Exemption {
+        Modules.exemption(unsigned)
+    }
+
+    fn migrations(&self, from: u16) -> Vec<Body> {
+        Modules.migrations(from)
+    }
+
+    fn proof_weight(&self, body: &Body) -> u32 {
+        Modules.proof_weight(body)
+    }
+
+    fn verify_proofs(&self, all: &[&Unsigned]) -> Vec<bool> {
+        Modules.verify_proofs(all)
+    }
+
+    fn parameters(&self) -> &[ModuleParameter] {
+        Modules.parameters()
+    }
+}
+
+/// Adds the cases of a receipt. A scheduled action has no `body`.
+fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>) {
+    if let Some(body) = body
+        && let Ok(module) = crate::framework::registry::find(body.module)
+    {
+        let variant = variant_of(&body.payload, (module.act_variants)());
+        cases.insert(Case::Action {
+            module: module.name,
+            variant,
+            code: receipt.code,
+        });
+    }
+    if receipt.code != 0 {
+        return;
+    }
+    if receipt
+        .ledger_events()
+        .any(|event| matches!(event, LedgerEvent::Scheduled { module: 0, .. }))
+    {
+        cases.insert(Case::HoldExpired);
+    }
+    let events = receipt.events.iter().filter_map(crate::decode_event);
+    for (module, value) in events.chain(body.and_then(crate::decode_act)) {
+        add_fields(module, &value, cases);
+    }
+}
+
+/// Returns the new cases of each block, and stops before the first block whose hash differs from the recorded hash.
+/// Only blocks that run under `protocol` have cases.
+fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
+    let mut chain = Chain::launched(
+        &recording.genesis,
+        &serde_json::from_str(&recording.sections).unwrap(),
+    );
+    assert_eq!(
+        state_root(&chain.state),
+        recording.first_root,
+        "the first state differs"
+    );
+    let mut seen = BTreeSet::new();
+    let blocks = recording.blocks.iter().map_while(|block| {
+        let runtime = Observed::default();
+        chain.epoch = block.epoch;
+        chain.now = block.time.0 - chain.sequence - 1;
+        let done = chain.run_unchecked(&runtime, block.transactions.clone());
+        let mut cases = runtime.0.into_inner();
+        for (index, outcome) in done.outcomes.iter().enumerate() {
+            if let Outcome::Done(receipt) = outcome {
+                add_cases(
+                    block
+                        .transactions
+                        .get(index)
+                        .map(|sent| &sent.unsigned.body),
+                    receipt,
+                    &mut cases,
+                );
+            }
+        }
+        if Reader(&chain.state).protocol().unwrap().0 != protocol {
+            cases.clear();
+        }
+        cases.retain(|case| seen.insert(case.clone()));
+        (done.header.hash() == block.hash).then_some(cases)
+    });
+    blocks.collect()
+}
+
+/// Replays the chains of one protocol, and returns their cases.
+fn replay_protocol(protocol: u16) -> BTreeSet<Case> {
+    let packed: Packed = decode(&std::fs::read(file_of(protocol)).unwrap()).unwrap();
+    let mut cases = BTreeSet::new();
+    for (index, recording) in packed.recordings().enumerate() {
+        let blocks = replay(&recording, protocol);
+        if let Some(block) = recording.blocks.get(blocks.len()) {
+            let actions = Vec::from_iter(
+                block
+                    .transactions
+                    .iter()
+                    .map(|sent| crate::describe(&sent.unsigned.body)),
+            );
+            panic!(
+                "protocol {protocol}, chain {index}: block {} has another hash: {actions:?}",
+                blocks.len() + 1
+            );
+        }
+        cases.extend(blocks.into_iter().flatten());
+    }
+    cases
+}
+
+#[test]
+fn recordings_of_released_protocols_are_unchanged() {
+    for (protocol, hash) in RELEASED {
+        assert_eq!(
+            blake3::hash(&std::fs::read(file_of(protocol)).unwrap()).to_string(),
+            hash
+        );
+    }
+}
+
+#[test]
+fn chains_of_protocol_2_replay_to_the_same_hashes() {
+    assert!(replay_protocol(2).contains(&Case::HoldExpired));
+}
+
+#[test]
+fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
+    let recorded = (3..=NEWEST_PROTOCOL).filter(|protocol| file_of(*protocol).exists());
+    let cases = BTreeSet::from_iter(recorded.flat_map(replay_protocol));
+    let mut missing = vec![Case::HoldExpired];
+    for found in Modules::ALL {
+        let module = found.name;
+        missing.extend((0..(found.act_variants)()).map(|variant| Case::Action {
+            module,
+            variant,
+            code: 0,
+        }));
+        missing.extend((0..(found.due_variants)()).map(|variant| Case::Scheduled {
+            module,
+            variant,
+            code: 0,
+        }));
+    }
+    missing.retain(|case| !cases.contains(case));
+    // This code follows an action that has succeeded, but is only valid in a proposal.
+    let code = crate::wmall::NEEDS_PROPOSAL;
+    missing.retain(|case| !matches!(*case, Case::Action { module, variant, .. } if cases.contains(&Case::Action { module, variant, code })));
+    assert!(
+        missing.is_empty(),
+        "use these in a test, and run `make record-chains`: {missing:?}"
+    );
+}
+
+/// Repeatedly adds the start of a chain that has the most new cases per new byte.
+#[test]
+#[ignore = "manual: `make record-chains` runs it"]
+fn manual_select_recordings() {
+    let protocol = std::env::var("WMALL_PROTOCOL").unwrap().parse().unwrap();
+    assert!(
+        RELEASED.iter().all(|(released, _)| *released != protocol),
+        "protocol {protocol} is released"
+    );
+    let files = recorder::directory()
+        .read_dir()
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let read = |path| decode::<Recording>(&std::fs::read(path).unwrap()).unwrap();
+    let recordings = Vec::from_iter(BTreeSet::from_iter(files).into_iter().map(read));
+    // Some tests edit the state, and their chains replay only up to that point.
+    let mut uncovered = Vec::from_iter(
+        recordings
+            .iter()
+            .map(|recording| replay(recording, protocol)),
+    );
+    let sizes_of = |recording: &Recording| {
+        Vec::from_iter(recording.blocks.iter().map(|block| encode(block).len()))
+    };
+    let mut sizes = Vec::from_iter(recordings.iter().map(sizes_of));
+    let mut lengths = BTreeMap::new();
+    let mut file = Vec::new();
+    loop {
+        let starts = (0..recordings.len()).flat_map(|chain| {
+            (1..).zip(uncovered[chain].iter().zip(&sizes[chain])).scan(
+                (0, 1),
+                move |sum, (length, (cases, size))| {
+                    *sum = (
+                        sum.0 + cases.iter().map(Case::weight).sum::<usize>(),
+                        sum.1 + size,
+                    );
+                    Some(((sum.0 << 32) / sum.1, chain, length))
+                },
+            )
+        });
+        let (gain, best, length) = starts.max().unwrap();
+        if gain < (1 << 32) / MAX_BYTES_PER_CASE {
+            break;
+        }
+
+        lengths.insert(best, length);
+        let larger = pack(&recordings, &lengths);
+        if larger.len() > MAX_FILE_BYTES {
+            break;
+        }
+        file = larger;
+
+        let covered = BTreeSet::from_iter(uncovered[best][..length].iter().flatten().cloned());
+        uncovered
+            .iter_mut()
+            .flatten()
+            .for_each(|cases| cases.retain(|case| !covered.contains(case)));
+        for (recording, sizes) in recordings.iter().zip(&mut sizes) {
+            let pairs = recording
+                .blocks
+                .iter()
+                .zip(&recordings[best].blocks[..length]);
+            sizes[..pairs
+                .take_while(|(own, kept)| own.hash == kept.hash)
+                .count()]
+                .fill(0);
+        }
+    }
+    std::fs::write(file_of(protocol), file).unwrap();
+}
+
+/// Returns a file with the first blocks of some recordings. `lengths` has their number, by the recording's index.
+fn pack(recordings: &[Recording], lengths: &BTreeMap<usize, usize>) -> Vec<u8> {
+    let mut selected = Packed::default();
+    for (chain, length) in lengths {
+        let mut recording = recordings[*chain].clone();
+        recording.blocks.truncate(*length);
+        selected.add(recording);
+    }
+    encode(&selected)
+}
+
+/// Returns the recorded transactions of each action in the registry.
+pub(crate) fn samples() -> Vec<Vec<Transaction>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for protocol in 3..=NEWEST_PROTOCOL {
+        let packed: Packed = decode(&std::fs::read(file_of(protocol)).unwrap()).unwrap();
+        for sent in packed
+            .blocks
+            .into_iter()
+            .flat_map(|block| block.transactions)
+        {
+            let body = &sent.unsigned.body;
+            if crate::check(body, NEWEST_PROTOCOL).is_ok() {
+                let variants = (crate::framework::registry::find(body.module)
+                    .unwrap()
+                    .act_variants)();
+                all.entry((body.module, variant_of(&body.payload, variants)))
+                    .or_default()
+                    .push(sent);
+            }
+        }
+    }
+    assert_eq!(
+        all.len() as u32,
+        Modules::ALL
+            .iter()
+            .map(|module| (module.act_variants)())
+            .sum::<u32>()
+    );
+    all.into_values().collect()
+}
