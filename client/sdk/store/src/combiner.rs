@@ -196,7 +196,7 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         let mut queue = std::mem::take(&mut state.queue);
         queue.retain(|(_, caller)| !caller.0.is_closed());
         state.bytes = 0;
-        state.flushes = state.flushes + 1;
+        state.flushes += 1;
         if queue.len() > 1 {
             let in_flight = self.mark_in_flight(state, queue.len());
             self.runtime.spawn(async move {

@@ -8,11 +8,12 @@ use tracing::Instrument;
 use wmall_manifest::Stripe;
 use wmall_proto::chunk::{ChunkCommit, PieceDigest, Shard};
 use wmall_proto::rpc::PutRequest;
-use wmall_proto::{ChunkId, RpcError};
+use wmall_proto::{ChunkId, PgRow, RpcError, Topology};
 use wmall_tasks::SpawnBoxed;
 use wmall_transport::progress::{Progress, STRAGGLER_GRACE, inherit};
 
 use super::chunk::{ChunkPut, Receipts};
+use crate::map::SlotTarget;
 
 /// Why a chunk goes to a primary instead.
 enum NotSent {
@@ -57,31 +58,8 @@ impl ChunkPut {
 
         let topology = store.map.topology();
         let (_, row) = topology.row_of(self.pool, &id).ok_or(NotSent::Unsuitable)?;
-        let mut slots = store.map.slots(&topology, row);
-        slots.retain(|slot| !slot.silent);
-        if !self.enough(
-            &topology,
-            row,
-            &slots.iter().map(|slot| slot.slot).collect(),
-        ) {
-            return Err(NotSent::Unsuitable);
-        }
-
-        // The shards together are larger than the chunk, which matters between sites.
-        let targets = || slots.iter().map(|slot| &slot.target);
-        if !store.endpoint.have_coded_paths(targets())
-            || !store.endpoint.allowance(targets()).is_zero()
-        {
-            return Err(NotSent::Unsuitable);
-        }
-
-        // No data node can check a single shard, so look for an error between encoding and hashing here.
-        let table = topology.pools.get(&self.pool).ok_or(NotSent::Unsuitable)?;
-        let stripe = Stripe::new(table.pool.scheme).map_err(|_| NotSent::Unsuitable)?;
-        if !stripe.parity_matches(&shards) {
-            store.direct_shards.record_mismatch();
-            return Err(NotSent::Corrupt);
-        }
+        let slots = self.direct_targets(&topology, row)?;
+        self.check_parity(&topology, &shards)?;
 
         let progress = Progress::default();
         let mut running = JoinSet::new();
@@ -138,5 +116,37 @@ impl ChunkPut {
         // Late shards continue in the background, so that their repair finds them already stored.
         running.detach_all();
         Ok(receipts)
+    }
+
+    /// Returns the slots that get their shards directly, if enough of them are nearby and responsive.
+    fn direct_targets(&self, topology: &Topology, row: &PgRow) -> Result<Vec<SlotTarget>, NotSent> {
+        let store = &self.store;
+        let mut slots = store.map.slots(topology, row);
+        slots.retain(|slot| !slot.silent);
+        if !self.enough(topology, row, &slots.iter().map(|slot| slot.slot).collect()) {
+            return Err(NotSent::Unsuitable);
+        }
+
+        // The shards together are larger than the chunk, which matters between sites.
+        let targets = || slots.iter().map(|slot| &slot.target);
+        if !store.endpoint.have_coded_paths(targets())
+            || !store.endpoint.allowance(targets()).is_zero()
+        {
+            return Err(NotSent::Unsuitable);
+        }
+
+        Ok(slots)
+    }
+
+    /// Looks for an error between encoding and hashing, because no data node can check a single shard.
+    fn check_parity(&self, topology: &Topology, shards: &[Bytes]) -> Result<(), NotSent> {
+        let table = topology.pools.get(&self.pool).ok_or(NotSent::Unsuitable)?;
+        let stripe = Stripe::new(table.pool.scheme).map_err(|_| NotSent::Unsuitable)?;
+        if !stripe.parity_matches(shards) {
+            self.store.direct_shards.record_mismatch();
+            return Err(NotSent::Corrupt);
+        }
+
+        Ok(())
     }
 }

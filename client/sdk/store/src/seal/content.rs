@@ -195,7 +195,7 @@ impl Sealer {
             .seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
         self.buffer
             .extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
-        self.number = self.number + 1;
+        self.number += 1;
         self.sealed = self.buffer.len();
         Ok(())
     }
