@@ -20,6 +20,8 @@ pub struct Rate {
 struct Bucket {
     left: u64,
     at: Duration,
+/// The rate of the latest call. Principals of different roles have different rates.
+rate: Rate,
 }
 
 impl Rate {
@@ -68,12 +70,12 @@ impl<K: Ord + Clone> Rates<K> {
     fn take_at(&mut self, who: &K, rate: Rate, now: Duration) -> bool {
         if self.buckets.len() > PRUNE_THRESHOLD {
             self.buckets
-                .retain(|_, bucket| rate.refilled(*bucket, now) < rate.full());
+                .retain(|_, bucket| bucket.rate.refilled(*bucket, now) < bucket.rate.full());
         }
 
         let new = Bucket {
             left: rate.full(),
-            at: now,
+            at: now, rate,
         };
         let bucket = self.buckets.entry(who.clone()).or_insert(new);
         let left = rate.refilled(*bucket, now);
@@ -83,8 +85,7 @@ impl<K: Ord + Clone> Rates<K> {
             bucket.at + Duration::from_millis(now.saturating_sub(bucket.at).as_millis() as u64);
         let taken = left >= 1000;
         *bucket = Bucket {
-            left: if taken { left - 1000 } else { left },
-            at,
+            left: if taken { left - 1000 } else { left }, at, rate,
         };
         taken
     }
@@ -150,4 +151,16 @@ mod tests {
             rates.buckets.len()
         );
     }
+
+#[test]
+fn pruning_keeps_a_drained_bucket_of_a_higher_rate() {
+let higher = Rate { a_second: 10, burst: 8 };
+let mut rates = Rates::new();
+assert!(rates.take_at(&0, higher, Duration::ZERO));
+
+for other in 1..PRUNE_THRESHOLD + 2 { rates.take_at(&other, RATE, Duration::ZERO); }
+
+let left = (0..9).filter(|_| rates.take_at(&0, higher, Duration::ZERO));
+assert_eq!(left.count(), 7);
+}
 }
