@@ -13,7 +13,7 @@ use wmall_tests::{binary, repository};
 const LINE_BREAK: char = '\x0b';
 
 /// The journey scripts that have a dedicated test, each with the guides that it covers.
-const OWN_JOURNEYS: [(&str, &[&str]); 4] = [
+const OWN_JOURNEYS: [(&str, &[&str]); 6] = [
     ("equity", &["equity", "association"]),
     (
         "mall",
@@ -21,6 +21,8 @@ const OWN_JOURNEYS: [(&str, &[&str]); 4] = [
     ),
     ("old-data", &["archive", "mirror"]),
     ("privacy", &["privacy"]),
+    ("extensions", &["evm", "contracts"]),
+    ("web", &["explorer", "phone", "till-screen"]),
 ];
 
 /// Returns the commands in a document's `sh` blocks, without comments, each with the heading above it.
@@ -189,4 +191,16 @@ fn move_and_mirror_guides_work() {
 #[ignore = "test-all: follows whole guides"]
 fn privacy_guide_works() {
     follow_guides_of("privacy");
+}
+
+#[test]
+#[ignore = "test-all: follows whole guides"]
+fn evm_and_contract_guides_work() {
+    follow_guides_of("extensions");
+}
+
+#[test]
+#[ignore = "test-all: follows whole guides"]
+fn web_guides_work() {
+    follow_guides_of("web");
 }
