@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help app contracts demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs program tool-cache nextest test-rest
+.PHONY: help figures app contracts demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs program tool-cache nextest test-rest
 
 export CARGO ?= cargo
 # These crates enable features for tests in the others.
@@ -127,7 +127,7 @@ check-scripts: sdk-tools
 	client/js/node_modules/.bin/tsc -p client/web/app
 	client/web/app/build.sh target/app
 	@for file in target/app/*; do cmp -s $$file client/web/explorer/assets/app/$${file##*/} || { echo "$${file##*/} is out of date; run \`make app\`" >&2; exit 1; }; done
-	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/compat tests/releases tests/browser/*.mjs client/contracts
+	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js client/web/app tests/sdk tests/compat tests/releases tests/browser/*.mjs client/contracts
 	client/js/node_modules/.bin/tsc -p client/contracts
 	node client/contracts/build.mjs target/contracts
 	@diff -r target/contracts client/contracts/build || { echo "the compiled contracts are out of date; run \`make contracts\`" >&2; exit 1; }
@@ -141,6 +141,7 @@ compat: rustdoc ## Compare the public Rust API with the releases
 	python3 -B tests/compat/api.py $(TARGET)/doc tests/releases/v*
 
 docs: program tool-cache ## Build the manual in target/book, and check its links
+	python3 -B tests/ci/figures.py --check
 	./docs/build.sh $(BIN)
 
 RUNTIME_TESTS = $(CARGO) test -p wmall-chain-runtime --lib --
@@ -161,6 +162,9 @@ fix: ## Apply automatic lint and formatting fixes
 codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust types
 	$(CARGO) build --bin wmall-codegen
 	$(TARGET)/debug/wmall-codegen
+
+figures: ## Generate the figures in the tables of limits and settings from the source
+	python3 -B tests/ci/figures.py
 
 app: sdk-tools ## Bundle the phone wallet and the till screen into the explorer's assets
 	client/web/app/build.sh client/web/explorer/assets/app
@@ -264,7 +268,7 @@ sdk-tools: tool-cache # Install what builds and checks the SDKs and the contract
 	@$(NEED); need node nodejs; need npm npm
 	@cmp -s tests/sdk/requirements.txt $(TOOLS)/python/requirements.txt || { python3 -m venv $(TOOLS)/python \
 	  && $(TOOLS)/python/bin/pip install -q -r tests/sdk/requirements.txt && cp tests/sdk/requirements.txt $(TOOLS)/python/; }
-	@for project in client/js client/contracts; do \
+	@for project in client/js client/web/app client/contracts; do \
 	  (cd $$project && { test node_modules -nt package-lock.json || npm ci --prefer-offline --silent --no-audit --no-fund; }); done
 
 test-tools: tools nextest sdk-tools ## Install the additional tools for `test-all` and `soak`

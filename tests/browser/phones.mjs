@@ -1,8 +1,8 @@
 // A customer and a cashier on phones, in English and in Chinese: `node phones.mjs WMALL DEVNET-DIRECTORY`.
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
-import { mnemonicToEntropy } from "../../client/js/node_modules/@scure/bip39/index.js";
-import { wordlist } from "../../client/js/node_modules/@scure/bip39/wordlists/english.js";
+import { mnemonicToEntropy } from "../../client/web/app/node_modules/@scure/bip39/index.js";
+import { wordlist } from "../../client/web/app/node_modules/@scure/bip39/wordlists/english.js";
 import { User, addressOf, explorer, keyOf, net, run, wmall } from "./driver.mjs";
 import { Phone, origin } from "./phone.mjs";
 

@@ -3,7 +3,7 @@
 import { bech32m } from "@scure/base";
 import { render, type VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { Key, WmallError } from "../src/index.js";
+import { Key, WmallError } from "wmall";
 import { Erase, Locked, Welcome } from "./entrance.js";
 import { OtherChain, Session } from "./session.js";
 import { isTill, load, save } from "./storage.js";

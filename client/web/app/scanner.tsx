@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { decodeQR } from "qr/decode.js";
-import { sleep } from "../src/rpc.js";
+import { sleep } from "wmall/rpc";
 import { typedAddress } from "./session.js";
 import { Alert, Field, Icon } from "./ui.js";
 import { Notice, t } from "./words.js";

@@ -2,8 +2,8 @@
 
 import { randomBytes } from "@noble/hashes/utils.js";
 import { hex } from "@scure/base";
-import { showAccount } from "../src/addresses.js";
-import { Explorer, Key, Mailbox, parseAccount, type Client } from "../src/index.js";
+import { showAccount } from "wmall/addresses";
+import { Explorer, Key, Mailbox, parseAccount, type Client } from "wmall";
 import { load, save } from "./storage.js";
 import { Notice, number, short, t } from "./words.js";
 

@@ -3,9 +3,9 @@
 import { concatBytes, randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { entropyToMnemonic, mnemonicToEntropy } from "@scure/bip39";
 import { wordlist } from "@scure/bip39/wordlists/english.js";
-import { showAccount } from "../src/addresses.js";
-import { derive } from "../src/codec.js";
-import { Key, parseAccount } from "../src/index.js";
+import { showAccount } from "wmall/addresses";
+import { derive } from "wmall/codec";
+import { Key, parseAccount } from "wmall";
 import { isTill, load, save } from "./storage.js";
 import { Notice, t } from "./words.js";
 

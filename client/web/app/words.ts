@@ -1,6 +1,6 @@
 /** Texts, numbers and errors in the reader's language. */
 
-import { WmallError, parseAmount, showAmount } from "../src/index.js";
+import { WmallError, parseAmount, showAmount } from "wmall";
 import { isTill } from "./storage.js";
 import { CHINESE } from "./zh.js";
 

@@ -2,7 +2,7 @@
 
 import { equalBytes } from "@noble/curves/utils.js";
 import type { VNode } from "preact";
-import { MemberSecret, Till } from "../../src/index.js";
+import { MemberSecret, Till } from "wmall";
 import type { Session } from "../session.js";
 import { load, save } from "../storage.js";
 import { Await, Code, Copy, Page, Router, useLoad, useSession, type Screens, type Tab } from "../ui.js";

@@ -2,8 +2,8 @@
 
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { codeLink, type Bill } from "../../src/index.js";
-import { sleep } from "../../src/rpc.js";
+import { codeLink, type Bill } from "wmall";
+import { sleep } from "wmall/rpc";
 import { newReference, quantity } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { Alert, Code, Field, Form, Outcome, Page, Row, link, useEvent, useLoad, type Values } from "../ui.js";

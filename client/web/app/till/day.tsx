@@ -1,7 +1,7 @@
 /** The shop's totals since this till last closed the day. */
 
 import type { VNode } from "preact";
-import { showAmount, type TillEntry, type TillKind, type TillReport } from "../../src/index.js";
+import { showAmount, type TillEntry, type TillKind, type TillReport } from "wmall";
 import { load, save } from "../storage.js";
 import { Await, Form, List, Page, Row, link, useEvent, useLoad } from "../ui.js";
 import { POINT_DECIMALS, money, number, t, time } from "../words.js";

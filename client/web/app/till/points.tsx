@@ -3,7 +3,7 @@
 import { equalBytes } from "@noble/curves/utils.js";
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { MemberSecret, WmallError, codeLink, type Executed } from "../../src/index.js";
+import { MemberSecret, WmallError, codeLink, type Executed } from "wmall";
 import { AddressField } from "../scanner.js";
 import { quantity, typedAddress } from "../session.js";
 import { save } from "../storage.js";

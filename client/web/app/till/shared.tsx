@@ -2,7 +2,7 @@
 
 import { createContext, type ComponentChildren, type VNode } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
-import { WmallError, type MemberSecret, type Till } from "../../src/index.js";
+import { WmallError, type MemberSecret, type Till } from "wmall";
 import { newReference, type Points } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { Field, Form, Outcome, Row, type Values } from "../ui.js";

@@ -2,8 +2,8 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Executed } from "../../src/index.js";
-import { CREDIT } from "../../src/till.js";
+import type { Executed } from "wmall";
+import { CREDIT } from "wmall/till";
 import { quantity, type Session } from "../session.js";
 import { Await, List, Outcome, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { t, time } from "../words.js";

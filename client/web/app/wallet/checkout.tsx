@@ -2,8 +2,8 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { MallCharges, MallChoices, MallConversion, MallDeliveryMethod, MallShop } from "../../src/generated.js";
-import { sealAddress, type SealedAddress } from "../../src/index.js";
+import type { MallCharges, MallChoices, MallConversion, MallDeliveryMethod, MallShop } from "wmall/generated";
+import { sealAddress, type SealedAddress } from "wmall";
 import { newReference, type Session } from "../session.js";
 import { Await, Field, Form, Page, Row, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, money, t } from "../words.js";

@@ -1,8 +1,8 @@
 /** Scanning, and the screens that a till's codes open. */
 
 import type { VNode } from "preact";
-import type { MallConversion } from "../../src/generated.js";
-import { parseCode, type Bill, type Voucher, type WmallError } from "../../src/index.js";
+import type { MallConversion } from "wmall/generated";
+import { parseCode, type Bill, type Voucher, type WmallError } from "wmall";
 import { Scanner } from "../scanner.js";
 import { quantity, type Session } from "../session.js";
 import { save } from "../storage.js";

@@ -3,7 +3,7 @@
 import { bech32m } from "@scure/base";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { RecoveryGuardians } from "../../src/generated.js";
+import type { RecoveryGuardians } from "wmall/generated";
 import { AddressField } from "../scanner.js";
 import { addressOf, typedAddress, type Session } from "../session.js";
 import { Await, Code, Field, Form, List, Outcome, Page, Row, fullLink, useLoad, useSession, type Values } from "../ui.js";

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { Key } from "../../src/index.js";
+import { Key } from "wmall";
 import { Erase, UnlockForm } from "../entrance.js";
 import { load, save } from "../storage.js";
 import { Await, Code, Copy, Field, Form, Page, Row, fullLink, useLoad, useSession } from "../ui.js";

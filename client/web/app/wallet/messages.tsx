@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
-import type { Envelope, Letter, Mailbox, Relation, Thread } from "../../src/index.js";
+import type { Envelope, Letter, Mailbox, Relation, Thread } from "wmall";
 import type { Session } from "../session.js";
 import { Await, Field, Form, List, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, short, t, time } from "../words.js";

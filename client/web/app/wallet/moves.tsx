@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { ExchangeAct } from "../../src/generated.js";
+import type { ExchangeAct } from "wmall/generated";
 import { AddressField } from "../scanner.js";
 import { newReference, quantity, typedAddress, type Holding } from "../session.js";
 import { Await, Field, Form, Page, useLoad, useSession, type Values } from "../ui.js";

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { MallCharges, MallLine, MallOrder, MallOrderState, MallStep } from "../../src/generated.js";
+import type { MallCharges, MallLine, MallOrder, MallOrderState, MallStep } from "wmall/generated";
 import type { Session } from "../session.js";
 import { Await, Field, Form, List, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, money, t, time } from "../words.js";

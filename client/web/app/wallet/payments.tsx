@@ -2,8 +2,8 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { MallConversion } from "../../src/generated.js";
-import type { Action } from "../../src/index.js";
+import type { MallConversion } from "wmall/generated";
+import type { Action } from "wmall";
 import { quantity, type Session } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { Alert, Avatar, Await, Form, Outcome, Page, Row, link, useEvent, useLoad, useSession, type Values } from "../ui.js";

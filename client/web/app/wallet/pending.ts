@@ -5,8 +5,8 @@
  * as failed only when no earlier attempt can still execute.
  */
 
-import { WmallError, type Action, type Executed } from "../../src/index.js";
-import { sleep } from "../../src/rpc.js";
+import { WmallError, type Action, type Executed } from "wmall";
+import { sleep } from "wmall/rpc";
 import { SEND_TIMEOUT_MS, newReference, type Session } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { explain, t } from "../words.js";

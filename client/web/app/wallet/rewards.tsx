@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { WmallError } from "../../src/index.js";
+import type { WmallError } from "wmall";
 import { typedAddress, type Session } from "../session.js";
 import { load, save } from "../storage.js";
 import { Await, Code, Copy, Form, Page, Row, fullLink, useLoad, useSession, type Values } from "../ui.js";
