@@ -154,6 +154,7 @@ impl Client {
             .nodes
             .values()
             .map(|node| Target::data(&node.name, &node.address));
+
         let mut asked = JoinSet::new();
         for target in members
             .chain(nodes)
@@ -172,6 +173,7 @@ impl Client {
                 (target.node.to_string(), report)
             });
         }
+
         let mut reports = asked.join_all().await;
         reports.sort_by(|one, other| one.0.cmp(&other.0));
         reports
@@ -201,6 +203,7 @@ impl Client {
                     .into());
             }
         };
+
         let request = MetadataRequest::ChangeSetting {
             key: key.into(),
             value: value.into(),
@@ -280,6 +283,7 @@ impl Client {
                 let grades = self.file_grades(entry.record.file, most).await?;
                 counts.add(grades.now.worst(), 1);
             }
+
             after = page.last().map(|entry| entry.name.clone());
             if !more {
                 return Ok(counts);
@@ -304,6 +308,7 @@ impl Client {
             if page.chunks == 0 && all.is_some() {
                 break;
             }
+
             match &mut all {
                 None => all = Some(page),
                 Some(all) => {
@@ -317,6 +322,7 @@ impl Client {
                 }
             }
         }
+
         all.ok_or_else(|| unexpected().into())
     }
 
@@ -383,8 +389,9 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `AlreadyExists` if the id, name or address is in use, `OutOfBounds` if there are too many members,
-    /// `Timeout` if the node makes no progress for 90 seconds. `PreconditionFailed` if it does not gain on the writers.
+    /// `AlreadyExists` if the id, name or address is in use, `OutOfBounds` if there are too many
+    /// members, `Timeout` if the node makes no progress for 90 seconds. `PreconditionFailed` if new
+    /// writes arrive too fast for the node to catch up.
     pub async fn add_member(
         &self,
         id: u64,
@@ -393,11 +400,13 @@ impl Client {
     ) -> Result<(), ClientError> {
         const RETRIES: usize = 5;
         const ELECTION: Duration = Duration::from_secs(5);
+
         let command = MemberCommand::Add { id, name, address };
         for _ in 0..RETRIES {
             let started = std::time::Instant::now();
             match self.member(command.clone()).await {
-                // A call that progress has kept alive past its timeout has no time left to try a new leader.
+                // Progress can keep a call alive past its timeout. Such a call has no time left to
+                // try a new leader, so retry here.
                 Err(why)
                     if started.elapsed() > MEMBER_TIMEOUT
                         && why.code().is_transient()
@@ -408,6 +417,7 @@ impl Client {
                 result => return result,
             }
         }
+
         self.member(command).await
     }
 
@@ -459,6 +469,7 @@ impl Client {
                 }
                 error
             });
+
         receive_snapshot(reply?, out).await
     }
 
@@ -539,6 +550,7 @@ async fn receive_snapshot<W: AsyncWrite + Unpin>(
     let Response::Snapshot { length } = reply.response else {
         return Err(unexpected().into());
     };
+
     let failed = |source| ClientError::Local {
         what: "writing the snapshot",
         source,
@@ -556,6 +568,7 @@ async fn receive_snapshot<W: AsyncWrite + Unpin>(
     progress::timeout(SNAPSHOT_TIMEOUT, receiving)
         .await
         .map_err(late)??;
+
     if written == length {
         return Ok(written);
     }

@@ -11,7 +11,8 @@ use wmall_proto::{BucketName, ErrorCode, PoolId, RpcError};
 use crate::seal::{SealKeys, Subject, content_size};
 
 const MAX_BUCKETS: usize = 4096;
-/// How long a client may go on with a key that has been rotated.
+/// Maximum age of a cache entry. This bounds how long a client keeps using a key after its
+/// rotation.
 const MAX_AGE: Duration = Duration::from_secs(2);
 /// Age at which a bucket that is in use is looked up again in the background.
 const REFRESH_AGE: Duration = Duration::from_secs(1);
@@ -29,7 +30,7 @@ impl Place {
         self.sealed.clone().transpose()
     }
 
-    /// Replaces a stored size with that of the content.
+    /// Converts a stored size to the plaintext size if the bucket is sealed.
     pub(crate) fn correct(&self, size: &mut u64) {
         if self.sealed.is_some() {
             *size = content_size(*size).unwrap_or(*size);
@@ -42,6 +43,7 @@ impl Place {
         }
     }
 
+    /// Encrypts attributes if the bucket is sealed.
     pub(crate) fn seal(&self, attributes: Attributes) -> Result<Attributes, RpcError> {
         let Some(keys) = self.keys()? else {
             return Ok(attributes);
@@ -49,6 +51,7 @@ impl Place {
         keys.seal_attributes(attributes, None)
     }
 
+    /// Decrypts attributes if the bucket is sealed.
     pub(crate) fn open(
         &self,
         attributes: Attributes,
@@ -120,11 +123,14 @@ impl BucketCache {
             .is_some_and(|entry| entry.place.sealed.is_some())
     }
 
+    /// Caches the result of a lookup that began at `since`, unless a later lookup is already
+    /// cached.
     pub(crate) fn add(&self, name: &BucketName, place: Place, since: Instant) {
         let mut entries = self.entries();
         if entries.len() >= MAX_BUCKETS {
             entries.clear();
         }
+
         if entries.get(name).is_none_or(|known| known.since <= since) {
             entries.insert(
                 name.clone(),

@@ -71,7 +71,7 @@ impl Client {
         })
     }
 
-    /// Returns those of `pools` that have lost a chunk.
+    /// Returns the pools among `pools` that have lost `chunk`.
     async fn pools_without(
         &self,
         pools: &[PoolId],
@@ -113,6 +113,7 @@ impl Client {
         while sampled.len() < sample.min(count) {
             sampled.insert(u64::from_le_bytes(wmall_base::random::bytes()) as usize % count);
         }
+
         let mut waiting = all_chunks(&manifest).enumerate();
         let mut running = JoinSet::new();
         loop {
@@ -129,6 +130,7 @@ impl Client {
                     Ok::<(), RpcError>(())
                 });
             }
+
             let Some(joined) = running.join_next().await else {
                 return Ok(());
             };
@@ -163,8 +165,10 @@ impl ClientInner {
         length: u32,
         ack: Ack,
     ) -> Result<(), RpcError> {
-        // A missing grant says nothing about the disks.
+        // Get the read grant first, so that a missing grant is not reported as a failure of the
+        // disks.
         self.pass(origin).await?;
+
         let topology = self.map.topology();
         let unknown = || {
             RpcError::not_found(format!(
@@ -174,6 +178,7 @@ impl ClientInner {
         };
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
+
         let mut signed = Vec::<DiskId>::new();
         let mut slots = Vec::<u8>::new();
         let mut last = None;
@@ -183,6 +188,7 @@ impl ClientInner {
             if slots.contains(&place.slot) {
                 continue;
             }
+
             match self
                 .attested(
                     &topology,
@@ -199,11 +205,13 @@ impl ClientInner {
                 }
                 Err(error) => last = Some(error),
             }
+
             counted = Promised::count(&topology, row, (scheme, ack), signed.iter().copied());
             if counted.is_enough() {
                 return Ok(());
             }
         }
+
         let why = last.map_or(String::new(), |error| format!("; last error: {error}"));
         let Promised {
             disks,

@@ -133,6 +133,7 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
             self.flush(state);
             state = self.state();
         }
+
         state.expected.0 = state.expected().saturating_sub(1);
         if state.queue.is_empty() && state.in_flight < MAX_SINGLES && state.expected.0 == 0 {
             self.run_alone(state, Caller(caller));
@@ -142,6 +143,7 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
             state.bytes += bytes;
             self.schedule(state);
         }
+
         async { result.await.unwrap_or(Joined::Single { _in_flight: None }) }
     }
 
@@ -193,10 +195,12 @@ impl<I: Send + 'static, O: Send + 'static> Combiner<I, O> {
         let Some(send) = state.sender.take() else {
             return;
         };
+
         let mut queue = std::mem::take(&mut state.queue);
         queue.retain(|(_, caller)| !caller.0.is_closed());
         state.bytes = 0;
         state.flushes += 1;
+
         if queue.len() > 1 {
             let in_flight = self.mark_in_flight(state, queue.len());
             self.runtime.spawn(async move {
@@ -271,12 +275,14 @@ mod tests {
         for (bytes, largest) in [(1, 8), (30, 3)] {
             let doubler = Doubler::new();
             let _stuck = doubler.occupy();
+
             for (n, result) in (0..).zip(join_all((0..30).map(|n| doubler.call(n, bytes))).await) {
                 match result {
                     Joined::Done(double) => assert_eq!(double, 2 * n),
                     Joined::Single { .. } => assert_eq!(n, 13),
                 }
             }
+
             assert_eq!(
                 doubler.batches.lock().unwrap().iter().map(Vec::len).max(),
                 Some(largest)
@@ -289,11 +295,13 @@ mod tests {
         for arriving in [6, 2] {
             let doubler = Doubler::new();
             doubler.combiner.state().expected = (6, Instant::now() + Duration::from_secs(1));
+
             join_all((0..arriving).map(|n| doubler.call(n, 1))).await;
             assert_eq!(
                 *doubler.batches.lock().unwrap(),
                 [Vec::from_iter(0..arriving)]
             );
+
             assert!(matches!(
                 doubler.call(1, 1).now_or_never(),
                 Some(Joined::Single { .. })
@@ -306,8 +314,10 @@ mod tests {
         let doubler = Doubler::new();
         let singles = doubler.occupy();
         let mut calls: Vec<_> = (1..=3).map(|n| doubler.call(n, 1)).collect();
+
         drop((calls.remove(1), singles));
         join_all(calls).await;
+
         assert_eq!(*doubler.batches.lock().unwrap(), [[1, 3]]);
         assert_eq!(doubler.combiner.state().in_flight, 0);
     }

@@ -60,12 +60,14 @@ impl TryFrom<ClientFile> for ClientConfig {
             timeout_ms,
             chain,
         } = file;
+
         if timeout.is_some() && timeout_ms.is_some() {
             return Err("`timeout_ms` and `timeout` are the same setting; remove `timeout_ms`");
         }
         if identity_dir.is_none() && !metadata.is_empty() {
             return Err("missing field `identity_dir`");
         }
+
         let timeout_ms = timeout
             .map(|Timeout(ms)| ms)
             .or(timeout_ms)
@@ -120,6 +122,7 @@ impl ClientConfig {
             .chain
             .iter_mut()
             .for_each(|chain| chain.resolve(path));
+
         if config.metadata.is_empty() && config.chain.is_none() {
             let why =
                 "`metadata` lists no metadata nodes, and there is no `[chain]` section".to_string();

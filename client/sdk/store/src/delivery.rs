@@ -20,15 +20,18 @@ fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError 
     RpcError::new(code, reason.into()).hint(hint).into()
 }
 
+/// Returns the HPKE `info` parameter, which binds a ciphertext to its buyer.
 fn info(buyer: &AccountId) -> Vec<u8> {
     [&b"wmall 2026 address v1"[..], &buyer.0].concat()
 }
 
+/// Returns the bucket and object name under which a buyer's address is stored.
 fn object(buyer: &AccountId, file: &dyn Citation) -> Result<(BucketName, ObjectName), ClientError> {
     let name = Hex(blake3::derive_key(
         "wmall 2026 address name v1",
         &[buyer.0, file.digest()].concat(),
     ));
+
     file.bucket()
         .parse()
         .ok()
@@ -71,6 +74,7 @@ impl AddressFile {
                 "give only what the parcel's label needs",
             ));
         }
+
         let bytes = hpke::seal(key, &info(&buyer), text.trim().as_bytes()).ok_or_else(|| {
             error(
                 ErrorCode::BadRequest,
@@ -78,6 +82,7 @@ impl AddressFile {
                 "the merchant must run `wmall mall open --new-address-key`",
             )
         })?;
+
         let file = Self {
             buyer,
             bucket: bucket.into(),
@@ -90,7 +95,8 @@ impl AddressFile {
     ///
     /// # Errors
     ///
-    /// `BadRequest` unless it is the one that `delivery` cites, and no longer than an address.
+    /// `BadRequest` if `bytes` does not match the digest in `delivery`, or is too long for a sealed
+    /// address.
     pub fn cited(
         buyer: AccountId,
         delivery: &impl Citation,
@@ -103,6 +109,7 @@ impl AddressFile {
                 "send that ciphertext",
             ));
         }
+
         Ok(Self {
             buyer,
             bucket: delivery.bucket().into(),
@@ -119,7 +126,7 @@ impl AddressFile {
     ///
     /// # Errors
     ///
-    /// `Denied` if none of them opens it.
+    /// `Denied` if none of the secrets decrypts the address.
     pub fn open(&self, secrets: &[AddressSecret]) -> Result<String, ClientError> {
         let hint = "use the key that had opened the shop when the order was placed, or its file from `wmall mall secret`";
         let text = secrets
@@ -207,6 +214,7 @@ impl Client {
         let Some((buyer, delivery)) = order.citation() else {
             return Ok(None);
         };
+
         let (bucket, name) = object(&buyer, delivery)?;
         let bytes = match self
             .read(
@@ -218,6 +226,7 @@ impl Client {
             Err(missing) if missing.code() == ErrorCode::NotFound => return Ok(None),
             read => read?,
         };
+
         if blake3::hash(&bytes) != delivery.digest() {
             return Err(error(
                 ErrorCode::Corrupt,
@@ -225,6 +234,7 @@ impl Client {
                 "reject the order",
             ));
         }
+
         Ok(Some(AddressFile {
             buyer,
             bucket: delivery.bucket().into(),
@@ -246,6 +256,7 @@ impl Client {
         let (bucket, name) = object(buyer, delivery)?;
         let purge = self.bucket(bucket.clone()).await?.rules.undelete_ms > 0;
         let remove = |purge| self.remove(bucket.clone(), name.clone(), Condition::None, purge);
+
         let removed = match remove(purge).await {
             Err(denied) if purge && denied.code() == ErrorCode::Denied => remove(false).await,
             removed => removed,
@@ -268,9 +279,11 @@ mod tests {
         let [secret, other] = [1, 2].map(|seed| AddressSecret::of(&KeyFile::of_seed([seed; 32])));
         let [buyer, stranger] = [AccountId([3; 32]), AccountId([4; 32])];
         let seal = |text: &str| AddressFile::seal("inbox", secret.public(), buyer, text);
+
         let delivery = seal(" 1 High St\n").unwrap();
         let bytes = delivery.bytes.clone();
         assert_eq!(open(&bytes, &buyer, &secret).as_deref(), Some("1 High St"));
+
         assert_eq!(
             [
                 open(&bytes, &stranger, &secret),
@@ -279,10 +292,12 @@ mod tests {
             [None, None]
         );
         assert!((0..bytes.len()).all(|length| open(&bytes[..length], &buyer, &secret).is_none()));
+
         assert_ne!(
             object(&buyer, &delivery).unwrap(),
             object(&stranger, &delivery).unwrap()
         );
+
         assert!(
             ["", &"x".repeat(1025)]
                 .iter()

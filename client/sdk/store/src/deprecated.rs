@@ -17,7 +17,8 @@ use crate::error::ClientError;
 use crate::put::{PutOptions, PutSummary};
 use crate::store::Client;
 
-/// The first release's client. It dereferences to [`Client`], and keeps the signatures that have changed there.
+/// The first release's client. It dereferences to [`Client`], and keeps the original signatures of
+/// methods that have since changed.
 #[deprecated(note = "use `Client`")]
 #[derive(Clone)]
 pub struct Store(Client);

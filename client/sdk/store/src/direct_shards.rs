@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wmall_proto::Role;
 
-/// The first chunk, and one in this many, goes to a primary, whose encoder then checks the writer's.
+/// One in this many chunks, starting with the first, goes to a primary. The primary's encoding
+/// serves as a check on the writer's encoder.
 const CHECK_EVERY: u64 = 32;
 /// Memory for the shards in flight. Further chunks go to a primary.
 const MEMORY_BYTES: usize = 160 << 20;
@@ -27,7 +28,7 @@ impl DirectShards {
         }
     }
 
-    /// Returns the memory for a chunk's shards, or `None` if the chunk has to go to a primary.
+    /// Reserves memory for a chunk's shards. Returns `None` if the chunk has to go to a primary.
     pub(crate) fn admit(&self, bytes: u32) -> Option<OwnedSemaphorePermit> {
         let is_checked = self
             .chunks
@@ -40,7 +41,8 @@ impl DirectShards {
         self.memory.clone().try_acquire_many_owned(bytes).ok()
     }
 
-    /// Records that two encodings of a chunk differ. If one is from a data node, either side may be at fault.
+    /// Disables direct sending after two encodings of a chunk differed. If one encoding came from a
+    /// data node, either side may be at fault.
     pub(crate) fn record_mismatch(&self) {
         if self.is_enabled.swap(false, Relaxed) {
             tracing::error!(

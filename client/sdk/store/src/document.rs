@@ -35,6 +35,7 @@ impl Client {
             )
             .into());
         }
+
         let condition = Condition::Match(download.manifest().id());
         let mut bytes = Vec::new();
         download.copy_to(&mut bytes, None).await?;

@@ -1,5 +1,5 @@
-//! Calls that gateways need, and that manage access keys and public buckets. They require feature level 5, and can
-//! fail with the [common errors](Client#errors).
+//! Calls used by gateways, and calls that manage access keys and public buckets. They require
+//! feature level 5, and can fail with the [common errors](Client#errors).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +28,7 @@ use crate::store::{Client, unexpected};
 const LEAF_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Client {
-    /// Returns whether the cluster has reached the feature level of these calls.
+    /// Returns whether the cluster has reached the feature level that gateways require.
     pub async fn supports_gateways(&self) -> Result<bool, ClientError> {
         Ok(self.status().await?.feature_level >= wmall_proto::release::GATEWAYS)
     }
@@ -43,6 +43,7 @@ impl Client {
         let id = KeyId(wmall_base::random::bytes());
         let secret = Secret(wmall_base::random::bytes());
         let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+
         self.administer(UserCommand::CreateKey {
             id,
             secret: secret.clone(),
@@ -70,6 +71,7 @@ impl Client {
             else {
                 return Err(unexpected().into());
             };
+
             all.extend(page);
             if !more {
                 return Ok(all);
@@ -82,7 +84,8 @@ impl Client {
         Ok(self.look_up_secret(id).await?.0)
     }
 
-    /// Like [`Client::look_up_key`], and also returns the secret that the key's clients sign with, which may be imported.
+    /// Like [`Client::look_up_key`], but also returns the signing secret, whether it was generated
+    /// or imported.
     pub async fn look_up_secret(&self, id: KeyId) -> Result<(KeyGrant, String), ClientError> {
         match self.inner.ask(MetadataRequest::LookUpKey(id)).await? {
             Response::Key(grant) => Ok((grant.clone(), grant.secret.expose())),
@@ -109,7 +112,8 @@ impl Client {
         .await
     }
 
-    /// Returns the ids that the clients of imported keys use, by the ids that [`Client::keys`] lists.
+    /// Returns the original access key id of each imported key, indexed by the id that
+    /// [`Client::keys`] lists.
     pub async fn imported_keys(&self) -> Result<BTreeMap<KeyId, String>, ClientError> {
         let mut all = BTreeMap::new();
         loop {
@@ -165,6 +169,7 @@ impl Client {
         if self.inner.acting_for.is_some() {
             keys?;
         }
+
         Ok(ResolvedObject {
             attributes,
             ..found
@@ -186,6 +191,7 @@ impl Client {
             after,
             limit,
         };
+
         match self.inner.read(query).await? {
             QueryReply::Tagged(mut entries, more) => {
                 let etags = Vec::from_iter(entries.iter().filter_map(|(_, etag)| etag.as_deref()));
@@ -209,7 +215,9 @@ impl Client {
     ) -> Result<UploadId, ClientError> {
         self.inner.need_map_and_time().await?;
         let attributes = self.inner.place(&bucket).await?.seal(attributes)?;
-        // Lifecycle rules count from this time, which a lagging cluster clock must not bring forward.
+
+        // Lifecycle rules measure the upload's age from this time. A lagging cluster clock must not
+        // make the upload expire early.
         let started_ms = self.inner.map.now_ms().max(wmall_base::clock::now_ms());
         let id = UploadId::new(started_ms, wmall_base::random::bytes());
         self.name(NameCommand::BeginMultipart(bucket, name, id, attributes))
@@ -273,6 +281,7 @@ impl Client {
                     .chain([&attributes]);
                 let etags = Vec::from_iter(all.map(|one| one.etag.as_str()));
                 let place = self.inner.place_for(&bucket, &etags).await?;
+
                 for part in &mut parts {
                     let subject = Subject {
                         bucket: &bucket,
@@ -339,6 +348,7 @@ impl Client {
         file.chunks().get(number)?;
         let (chunk, origin) = Origin::chunk(file, number);
         let length = file.chunk_length(number);
+
         let map = &self.inner.map;
         let offset = leaf.checked_mul(LEAF as u32)?;
         let topology = map.topology();
@@ -355,6 +365,7 @@ impl Client {
             .await
             .into_iter()
             .find(|slot| !slot.silent)?;
+
         let read = DataRequest::ReadLeaf(ReadRequest {
             pool,
             chunk,

@@ -1,7 +1,7 @@
 //! A client's cache of read grants.
 //!
-//! Once a client knows that the cluster enforces grants, each lookup of a file also returns the grant for its start, so
-//! reading a small file takes no additional request.
+//! Once a client knows that the cluster enforces grants, each lookup of a file also returns the
+//! grant for the file's first chunks, so reading a small file takes no additional request.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use wmall_proto::grant::{GRANT_CHUNKS, Grant, Pass, needs_grant};
 use wmall_proto::rpc::{DataRequest, MetadataRequest, Query, Request, Response};
 use wmall_proto::{ChunkId, FileId, Role, RpcError, codec};
 
-/// The number of tags at which the cache starts a new generation, and drops the one before.
+/// Number of tags at which the cache starts a new generation and drops the oldest generation.
 const GENERATION_TAGS: usize = 2048;
 
 /// A chunk's place in its file. The manifest blocks are numbered after the last chunk.
@@ -47,12 +47,13 @@ impl Origin {
 struct Cache {
     /// The grants by file and first chunk, newer generation first.
     generations: [HashMap<(FileId, u64), Grant>; 2],
+    /// Size of the newer generation: its tags, plus one for each grant.
     tags: usize,
 }
 
 /// The grants of one client.
 pub(crate) struct Grants {
-    /// False for an operator.
+    /// Whether this client's role needs grants. False for an operator.
     pub(crate) applies: bool,
     /// Whether the cluster enforces grants, if known. Clients that act for access keys share it.
     are_enforced: Arc<Mutex<Option<bool>>>,
@@ -65,7 +66,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns a request to a data node with its passes, if there are any.
+/// Attaches passes, if there are any, to a request for a data node.
 pub(crate) fn showing(passes: impl IntoIterator<Item = Pass>, request: DataRequest) -> Request {
     let passes = Vec::from_iter(passes);
     if passes.is_empty() {
@@ -124,6 +125,7 @@ impl Grants {
             cache.generations[0].clear();
             cache.tags = 0;
         }
+
         cache.tags += grant.tags.len() + 1;
         cache.generations[0].insert((grant.file, first), grant);
     }
@@ -139,7 +141,9 @@ impl Grants {
                 grants.remove(&key);
             }
         }
-        // A node has other reasons to deny a call too, so the metadata nodes are asked again.
+
+        // The denial may mean that grants are now enforced, but can have other causes. Forget a
+        // cached "not enforced", so that the metadata nodes are asked again.
         lock(&self.are_enforced).take_if(|are_enforced| !*are_enforced);
         self.applies
     }

@@ -42,12 +42,14 @@ impl Client {
                 _ => return Err(unexpected().into()),
             }
         }
+
         if metadata.is_empty() {
             let reason = "none of the responding metadata nodes has a join port";
             return Err(RpcError::new(ErrorCode::Unsupported, reason)
                 .hint("set `join_listen` in the configuration of the metadata nodes")
                 .into());
         }
+
         let token = JoinToken {
             cluster: self.inner.endpoint.cluster(),
             ca: self.inner.endpoint.ca_fingerprint(),
@@ -56,6 +58,7 @@ impl Client {
             name: name.clone(),
             metadata,
         };
+
         let ttl_ms = ttl.as_millis() as u64;
         let id = token.id();
         self.administer(UserCommand::CreateToken {
@@ -89,6 +92,7 @@ impl Client {
                 _ => return Err(unexpected().into()),
             }
         }
+
         if links.is_empty() {
             let reason = "none of the responding metadata nodes has a dashboard";
             return Err(RpcError::new(ErrorCode::Unsupported, reason)
@@ -111,6 +115,7 @@ impl Client {
             .supports_gateways()
             .await?
             .then_some(Query::GatewayTokens);
+
         let mut all = Vec::new();
         for query in std::iter::once(Query::Tokens).chain(of_gateways) {
             let QueryReply::Tokens(tokens) = self.inner.read(query).await? else {

@@ -1,5 +1,6 @@
-//! A reader's copy of a bucket's keyring. Only a successor that holds all its keys replaces it; any other copy is set
-//! aside under another name.
+//! A reader's local copy of a bucket's keyring. The copy is overwritten only by a successor that
+//! holds all its keys. In every other case, the old copy is kept under another name before it is
+//! replaced.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -10,7 +11,7 @@ use wmall_proto::{BucketName, ErrorCode, RpcError};
 
 use crate::seal::{Keyring, ReaderKey};
 
-/// A keyring's secrets, the oldest first. The oldest identifies its lineage.
+/// A keyring's secrets, oldest first. The oldest secret identifies the keyring's lineage.
 pub(crate) type Secrets = Vec<[u8; 32]>;
 
 pub(crate) fn error(code: ErrorCode, reason: String, hint: impl Into<String>) -> RpcError {
@@ -37,7 +38,8 @@ pub(crate) fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, RpcError> {
     }
 }
 
-/// Says why `next` is no successor of `known`. Secrets are compared only if `key` opens both.
+/// Returns why `next` is not a valid successor of `known`, or `None` if it is. Secrets are compared
+/// only if `key` opens both keyrings.
 pub(crate) fn conflict(
     known: &Keyring,
     next: &Keyring,
@@ -46,6 +48,7 @@ pub(crate) fn conflict(
     if known == next {
         return None;
     }
+
     let open = |keyring: &Keyring| keyring.open::<Secrets>(key?);
     match open(known).zip(open(next)) {
         _ if known.signer != next.signer => Some("has a keyring of another owner"),
@@ -85,7 +88,8 @@ impl<'a> KeyringCopy<'a> {
         read_optional(&self.path())?.map(parse).transpose()
     }
 
-    /// Excludes other processes with this identity, until the result is dropped.
+    /// Locks the directory against other processes with this identity, until the returned file is
+    /// dropped.
     fn lock(&self) -> io::Result<File> {
         fs::create_dir_all(&self.directory)?;
         let file = File::options()
@@ -101,11 +105,13 @@ impl<'a> KeyringCopy<'a> {
         let next = Keyring::read(bytes, self.bucket.as_str()).ok_or(ErrorKind::InvalidData)?;
         match self.read().map_err(io::Error::other)? {
             Some(known) if conflict(&known, &next, Some(key)).is_some() => return Ok(()),
+            // The secrets could not be compared, so keep a backup of the old copy.
             Some(known) if known.open::<Secrets>(key).is_none() => {
                 _ = self.archive(&fs::read(self.path())?)?
             }
             _ => {}
         }
+
         write(&self.path(), bytes)
     }
 
@@ -120,10 +126,13 @@ impl<'a> KeyringCopy<'a> {
         write(&path, bytes).map(|()| path)
     }
 
+    /// Archives the copy and removes the original. Returns the archive's path, or `None` if there
+    /// is no copy.
     pub(crate) fn set_aside(&self) -> io::Result<Option<PathBuf>> {
         if !self.path().try_exists()? {
             return Ok(None);
         }
+
         let _lock = self.lock()?;
         let kept = self.archive(&fs::read(self.path())?)?;
         fs::remove_file(self.path()).map(|()| Some(kept))

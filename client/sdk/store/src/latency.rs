@@ -87,6 +87,7 @@ impl Latency {
         if self.recent.len() < MIN_SAMPLES {
             return MAX_HEDGE_DELAY;
         }
+
         let mut times: Vec<f64> = self.recent.iter().copied().collect();
         let p95 = *times
             .select_nth_unstable_by((self.recent.len() - 1) * 95 / 100, f64::total_cmp)
@@ -103,6 +104,7 @@ impl Latency {
         if now.saturating_duration_since(own.noted) > RETRY {
             return false;
         }
+
         let mut others: Vec<f64> = self
             .disks
             .iter()
@@ -112,6 +114,7 @@ impl Latency {
         if others.is_empty() {
             return false;
         }
+
         others.sort_by(f64::total_cmp);
         let median = others[others.len() / 2].max(MIN_HEDGE_DELAY.as_secs_f64() / 10.0);
         own.mean > SLOW * median
@@ -131,6 +134,7 @@ mod tests {
             MAX_HEDGE_DELAY,
             "nothing is known yet"
         );
+
         for i in 0..100 {
             latency.record(
                 DiskId(i % 3),
@@ -145,6 +149,7 @@ mod tests {
             "{late:?}"
         );
         assert_eq!(latency.hedge_delay(16 << 20), MAX_HEDGE_DELAY);
+
         (0..SAMPLES).for_each(|_| latency.record(DiskId(0), 1000, Duration::from_micros(50), now));
         assert_eq!(latency.hedge_delay(1000), MIN_HEDGE_DELAY);
     }
@@ -167,6 +172,7 @@ mod tests {
             .map(|n| latency.is_slow(DiskId(n), now))
             .collect::<Vec<_>>();
         assert_eq!(slow, [false, false, false, true]);
+
         (0..60).for_each(|_| latency.record(DiskId(3), 1 << 20, Duration::from_millis(5), now));
         assert!(!latency.is_slow(DiskId(3), now));
         assert!(!latency.is_slow(DiskId(9), now), "nothing is known of it");
@@ -177,6 +183,7 @@ mod tests {
         let now = Instant::now();
         let mut latency = three_that_are_fast(now);
         let usual = latency.hedge_delay(1 << 20);
+
         latency.record(DiskId(3), 1 << 20, Duration::from_millis(5), now);
         (0..20).for_each(|_| {
             latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(60), now)
@@ -187,7 +194,9 @@ mod tests {
             usual,
             "what is usual is what reads that ended took"
         );
+
         assert!(!latency.is_slow(DiskId(3), now + RETRY + Duration::from_secs(1)));
+
         // A read that is cancelled early must not lower a slow disk's average.
         latency.record_cancelled_sample(DiskId(3), 1 << 20, Duration::from_millis(1), now);
         assert!(latency.is_slow(DiskId(3), now));

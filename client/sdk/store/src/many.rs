@@ -124,6 +124,7 @@ where
     let mut jobs = Box::pin(jobs.fuse());
     let mut running = VecDeque::new();
     let mut bytes = 0;
+
     stream::poll_fn(move |context| {
         while running.len() < WINDOW_FILES
             && bytes < WINDOW_BYTES
@@ -135,6 +136,7 @@ where
                 AbortOnDropHandle::new(wmall_tasks::spawn(job.in_current_span())),
             ));
         }
+
         let Some((size, task)) = running.front_mut() else {
             return if jobs.is_done() {
                 Poll::Ready(None)
@@ -142,6 +144,7 @@ where
                 Poll::Pending
             };
         };
+
         let result = ready!(task.poll_unpin(context));
         bytes -= *size;
         running.pop_front();
@@ -174,6 +177,7 @@ mod tests {
                     Ok(n)
                 })
             };
+
             let mut results = in_order(stream::iter(0..600).map(job));
             for n in 0..600 {
                 assert_eq!(results.next().await.unwrap().unwrap(), n);

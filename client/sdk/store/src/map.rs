@@ -59,7 +59,8 @@ impl TopologyCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether the cluster has reached a feature level, or `None` if it has to be asked.
+    /// Returns whether the cluster has reached a feature level, or `None` if the cached level is
+    /// missing or too old to tell.
     pub(crate) fn has_level(&self, wanted: u32) -> Option<bool> {
         const RECHECK: Duration = Duration::from_secs(5);
         let (level, at) = self.lock().level?;
@@ -92,14 +93,15 @@ impl TopologyCache {
             .map_or_else(wmall_base::clock::now_ms, moved)
     }
 
-    /// Returns whether the last reading of the cluster's clock is more recent than `lately`.
+    /// Returns whether the last reading of the cluster's clock is younger than the given age.
     pub(crate) fn has_clock_reading_within(&self, lately: Duration) -> bool {
         self.lock()
             .time
             .is_some_and(|(_, at)| at.elapsed() < lately)
     }
 
-    /// Returns true to one caller after the last reading of the cluster's clock has reached `age`.
+    /// Returns whether the caller should read the cluster's clock again. Once the last reading is
+    /// `age` old, exactly one caller gets true.
     pub(crate) fn claim_clock_refresh(&self, age: Duration) -> bool {
         !self.has_clock_reading_within(age)
             && !std::mem::replace(&mut self.lock().is_time_requested, true)
@@ -116,12 +118,14 @@ impl TopologyCache {
             .map(|map| map.decode())
             .transpose()
             .map_err(RpcError::internal)?;
+
         let mut known = self.lock();
         if let Some(topology) = topology
             && topology.version > known.topology.version
         {
             known.topology = Arc::new(topology);
         }
+
         // A newly started cluster reports 0 until its clock is set.
         if reply.now_ms > 0 {
             known.time = Some((reply.now_ms, Instant::now()));
@@ -197,6 +201,7 @@ impl TopologyCache {
                 sources.chain([(slot as u8, row.slots[slot], moving)])
             });
         let mut places = known.in_order(topology, places);
+
         // Try the destination of a moving slot after the other responsive disks.
         places
             .iter_mut()
@@ -207,6 +212,8 @@ impl TopologyCache {
 }
 
 impl TopologyView {
+    /// Resolves each `(slot, disk, moving)` to a target. Sorts healthy targets first, then slow,
+    /// then unresponsive.
     fn in_order(
         &self,
         topology: &Topology,
@@ -219,6 +226,7 @@ impl TopologyView {
             let avoided =
                 is_avoided(Avoided::Node(node.name.clone())) || is_avoided(Avoided::Disk(disk));
             let silent = avoided || !topology.trusts(disk) || self.suspects.contains(&node.name);
+
             let target = Target::data(&node.name, &node.address);
             let slow = self.latency.is_slow(disk, now);
             Some(SlotTarget {
@@ -231,6 +239,7 @@ impl TopologyView {
                 is_filling: false,
             })
         };
+
         let mut slots: Vec<SlotTarget> = places.filter_map(target).collect();
         slots.sort_by_key(|s| (s.silent, s.slow));
         slots
@@ -243,6 +252,8 @@ pub(crate) struct SlotTarget {
     pub(crate) slot: u8,
     pub(crate) disk: DiskId,
     pub(crate) target: Target,
+    /// Whether the disk or its node has failed recently, is suspected to be down, or is not trusted
+    /// by the cluster map.
     pub(crate) silent: bool,
     pub(crate) slow: bool,
     /// Whether the slot is moving from or to this disk, in which case the disk may not have the piece.

@@ -183,6 +183,7 @@ impl Client {
                 .collect();
             after = versions.last().cloned();
             count += versions.len() as u64;
+
             if after.is_some() {
                 self.purge(bucket.clone(), versions).await?;
             }
@@ -225,6 +226,7 @@ impl Client {
                 .last()
                 .filter(|last| more && last.name == *name)
                 .map(|last| (name.clone(), last.version));
+
             page.retain(|old| {
                 old.name == *name && file.is_none_or(|file| file == old.record.object.file)
             });
@@ -237,6 +239,7 @@ impl Client {
                 )
                 .await?;
             }
+
             if after.is_none() {
                 return Ok(());
             }
@@ -391,6 +394,7 @@ impl Client {
             limit,
         };
         let (place, listed) = tokio::try_join!(self.inner.place(&bucket), self.inner.read(query))?;
+
         match listed {
             QueryReply::Objects { mut entries, more } => {
                 entries
@@ -425,6 +429,7 @@ impl Client {
             limit,
         };
         let place = self.inner.place(&bucket).await?;
+
         match self.inner.read(query).await {
             Ok(QueryReply::Delimited { mut entries, more }) => {
                 entries
@@ -437,6 +442,7 @@ impl Client {
             Err(error) if error.code == ErrorCode::BadRequest && !delimiter.is_empty() => {}
             Err(error) => return Err(error.into()),
         }
+
         let limit = limit.clamp(1, 1000) as usize;
         let mut entries = Vec::<ListEntry>::new();
         let mut cursor = after.clone();
@@ -445,11 +451,13 @@ impl Client {
                 .list(bucket.clone(), prefix.into(), cursor, 1000)
                 .await?;
             cursor = page.last().map(|object| object.name.clone());
+
             let page = page
                 .into_iter()
                 .map(|object| ListEntry::of(object, prefix, delimiter));
             entries.extend(page.filter(|entry| Some(entry.name()) > after.as_ref()));
             entries.dedup();
+
             if entries.len() > limit || !more {
                 let more = entries.len() > limit;
                 entries.truncate(limit);

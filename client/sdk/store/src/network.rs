@@ -1,4 +1,4 @@
-//! Reads the measurements of the network.
+//! Calls that report and measure the network paths between nodes, and from this client.
 
 use wmall_proto::NodeName;
 use wmall_proto::network::{NetworkStatus, Path};
@@ -7,7 +7,7 @@ use wmall_proto::rpc::{MetadataRequest, Response};
 use crate::error::ClientError;
 use crate::store::{Client, unexpected};
 
-/// Number of calls that give MTU discovery the time to finish.
+/// Number of probes per metadata node. Repeating the probe gives MTU discovery time to finish.
 const PROBES: usize = 40;
 
 impl Client {
@@ -28,7 +28,8 @@ impl Client {
         }
     }
 
-    /// Measures the path from this client to each metadata node. It is `None` if the node does not respond.
+    /// Measures the network path from this client to each metadata node. A path is `None` if its
+    /// node does not respond.
     pub async fn paths(&self) -> Vec<(NodeName, Option<Path>)> {
         let members = self.inner.members.targets();
         let measure = |member: wmall_transport::Target| async move {
@@ -43,6 +44,7 @@ impl Client {
             }
             (member.node, path)
         };
+
         futures_util::future::join_all(members.into_iter().map(measure)).await
     }
 }

@@ -39,7 +39,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `Denied` or `NotFound` if it may not.
+    /// `Denied` or `NotFound` if the client may no longer read the file.
     pub async fn check_access(&self, file: FileId) -> Result<(), ClientError> {
         let query = Query::Grant { file, first: 0 };
         let request = MetadataRequest::Read {
@@ -47,6 +47,7 @@ impl Client {
             query: query.clone(),
         }
         .into();
+
         // The leader's denial is final. Otherwise every member would be asked, and a dead one would delay the result.
         match self
             .inner
@@ -62,8 +63,10 @@ impl Client {
 }
 
 impl ClientInner {
-    /// Returns `None` if the cluster does not enforce grants. Asks the leader, whose key is current, and without one any
-    /// member.
+    /// Requests a read grant. Returns `None` if the cluster does not enforce grants.
+    ///
+    /// Asks the leader first, because its grant key is current. Falls back to any member if the
+    /// leader is unavailable.
     pub(crate) async fn request_grant(&self, query: Query) -> Result<Option<Grant>, RpcError> {
         let request = MetadataRequest::Read {
             linearizable: true,
@@ -81,6 +84,7 @@ impl ClientInner {
             Err(error) if !error.code.is_transient() => Err(error),
             Err(_) => self.read_existing(query).await,
         };
+
         let grant = match reply {
             Ok(QueryReply::Grant(grant)) => grant,
             // An earlier release cannot decode the query.
@@ -88,6 +92,7 @@ impl ClientInner {
             Ok(_) => return Err(unexpected()),
             Err(error) => return Err(error),
         };
+
         self.grants.set_enforced(grant.is_some());
         Ok(grant)
     }
@@ -101,22 +106,27 @@ impl ClientInner {
         if let Some(pass) = known() {
             return Ok(pass);
         }
+
         let _one_at_a_time = self.grants.requesting.lock().await;
+        // Another task may have fetched the grant while this one waited for the lock.
         if let Some(pass) = known() {
             return Ok(pass);
         }
+
         let query = Query::Grant {
             file: origin.file,
             first: origin.first(),
         };
         let grant = match Box::pin(self.request_grant(query)).await {
-            // The data nodes can serve a cluster without grants, even if no metadata node is reachable.
+            // No metadata node is reachable. Try without a pass, which works if the cluster does
+            // not enforce grants.
             Err(error) if error.code.is_transient() && self.grants.are_enforced().is_none() => {
                 self.grants.set_enforced(false);
                 None
             }
             grant => grant?,
         };
+
         let pass = grant.as_ref().and_then(|grant| origin.pass_in(grant));
         grant
             .into_iter()
@@ -124,7 +134,8 @@ impl ClientInner {
         Ok(pass)
     }
 
-    /// Makes a call to a data node with a chunk's pass. If the node rejects it, calls once more with a new one.
+    /// Calls a data node with a chunk's pass. If the node rejects the pass, retries once with a new
+    /// pass.
     pub(crate) async fn with_pass<T, F: Future<Output = Result<T, RpcError>>>(
         &self,
         origin: Origin,

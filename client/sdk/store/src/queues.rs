@@ -71,7 +71,7 @@ pub(crate) struct Queues {
     pub(crate) progress: Progress,
     /// Held while the cluster is asked whether it accepts batches.
     pub(crate) probing: tokio::sync::Mutex<()>,
-    /// The cluster's answer, and when it expires.
+    /// Whether the cluster accepts batches, and when that answer expires.
     accepted: Mutex<Option<(bool, Instant)>>,
 }
 

@@ -1,5 +1,6 @@
-//! Buckets and objects as they are stored, for copies that need no key. [`Client::raw_writer`] writes such objects. All
-//! calls can fail with the [common errors](Client#errors).
+//! Accesses buckets and objects in their stored form, so that sealed data can be copied without its
+//! keys. [`Client::raw_writer`] writes such objects. All calls can fail with the [common
+//! errors](Client#errors).
 
 use wmall_proto::copies::{VersionContent, VersionRecord};
 use wmall_proto::pool::Bucket;
@@ -81,6 +82,7 @@ impl Client {
 
         match (self.inner.inspect(&wanted, false).await, entry.kind) {
             (Ok(FoundVersion::Object(found, info)), _) => {
+                // Leave out a retention that merely repeats the bucket's rule.
                 let of_bucket = record
                     .properties
                     .lock

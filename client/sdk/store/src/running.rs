@@ -15,7 +15,7 @@ pub(crate) const TICK_INTERVAL: Duration = Duration::from_millis(250);
 /// delays.
 const STOPPED: Duration = Duration::from_secs(3);
 
-/// The clock of running time.
+/// A clock that does not advance while the process is suspended.
 #[derive(Debug)]
 pub(crate) struct Running(Mutex<TickState>);
 
@@ -88,6 +88,7 @@ impl TickState {
             }
             false => self.ran += gap,
         }
+
         Moment {
             ran: self.ran,
             stopped: self.stopped,
@@ -108,6 +109,7 @@ mod tests {
             ran: Duration::from_millis(ran),
             stopped: Duration::from_millis(stopped),
         };
+
         assert_eq!(looks.look(at(250)), moment(250, 0));
         assert_eq!(
             looks.look(at(1_900)),

@@ -1,8 +1,8 @@
 //! Sealed buckets: finds a bucket's keys, and changes its keyring.
 //!
-//! The cluster stores the keyring, but is not trusted with it. A reader keeps a copy of the last keyring that it has
-//! opened, and then rejects an older one, one of another signer, one that lacks a key, and the claim that the bucket is
-//! not sealed.
+//! The cluster stores the keyring, but is not trusted with it. A reader keeps a copy of the last
+//! keyring that it has opened. It then rejects a keyring that is older, has another signer or lacks
+//! a key, and rejects the claim that the bucket is not sealed.
 
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -34,12 +34,13 @@ pub enum KeyringChange {
     Add(Vec<ReaderId>),
     /// Removes these readers, if any, and seals new objects with a new key.
     Rotate(Vec<ReaderId>),
-    /// Makes readers reject every object that is not bound to its name, also those that release 0.2.0 writes later. This
-    /// cannot be undone. [`Client::reencrypt`] binds an existing object.
+    /// Makes readers reject every object that is not bound to its name, including objects that
+    /// release 0.2.0 writes later. This cannot be undone. [`Client::reencrypt`] binds an existing
+    /// object.
     RequireBinding,
 }
 
-/// Returns the key that signs the keyrings that `key` owns.
+/// Derives the signing key for the keyrings that `key` owns.
 fn signer(key: &ReaderKey) -> KeyFile {
     KeyFile::of_seed(blake3::derive_key(
         "wmall 2026 keyring signer v1",
@@ -82,7 +83,8 @@ impl ReaderKey {
             .transpose()
     }
 
-    /// Like [`Self::load`], and creates the key if there is none. Also returns the path of a new file.
+    /// Like [`Self::load`], but creates the key if there is none. Also returns the file's path if
+    /// the key was created.
     ///
     /// # Errors
     ///
@@ -91,12 +93,14 @@ impl ReaderKey {
         if let Some(key) = Self::load(identity_dir)? {
             return Ok((key, None));
         }
+
         let key = Self::generate();
         let path = identity_dir.join(READER_KEY);
         let part = path.with_extension(format!(
             "{:x}",
             u64::from_le_bytes(wmall_base::random::bytes())
         ));
+
         let write = || {
             let mut file = std::fs::File::options()
                 .write(true)
@@ -109,6 +113,7 @@ impl ReaderKey {
             std::fs::hard_link(&part, &path)
                 .and_then(|()| std::fs::File::open(identity_dir)?.sync_all())
         };
+
         let written = write();
         let _ = std::fs::remove_file(&part);
         match written {
@@ -137,6 +142,7 @@ impl ClientInner {
             }
             reply => reply,
         };
+
         match reply? {
             QueryReply::Keyring(bucket, keyring) => Ok((bucket, keyring)),
             QueryReply::Bucket(bucket) => Ok((bucket, None)),
@@ -144,11 +150,12 @@ impl ClientInner {
         }
     }
 
-    /// Returns a bucket's pool and keys, which may be two seconds old.
+    /// Returns a bucket's pool and keys from the cache. They may be up to two seconds old.
     pub(crate) async fn place(self: &Arc<Self>, name: &BucketName) -> Result<Place, RpcError> {
         let Some((place, is_due)) = self.buckets.get(name) else {
             return Box::pin(self.current_place(name)).await;
         };
+
         if is_due {
             let this = self.clone();
             let name = name.clone();
@@ -161,12 +168,14 @@ impl ClientInner {
         Ok(place)
     }
 
+    /// Reads a bucket's pool and keys from the leader, and caches them.
     pub(crate) async fn current_place(&self, name: &BucketName) -> Result<Place, RpcError> {
         let since = Instant::now();
         // Read the copy first. A concurrent call may update it, and the response would then look outdated.
         let copy = self.copy(name).read();
         let (Bucket { pool, .. }, keyring) = self.read_bucket(name).await?;
         self.need_pool(pool).await?;
+
         let opened = copy
             .and_then(|copy| self.open_keyring(name, copy, keyring.as_deref()))
             .transpose();
@@ -174,6 +183,7 @@ impl ClientInner {
             pool,
             sealed: opened.map(|opened| opened.map(|(_, _, secrets)| SealKeys::new(secrets))),
         };
+
         self.buckets.add(name, place.clone(), since);
         Ok(place)
     }
@@ -195,6 +205,7 @@ impl ClientInner {
         } else {
             None
         };
+
         let conflict = match (&copy, &keyring) {
             (Some(_), None) => Some("is no longer sealed"),
             (Some(copy), Some(keyring)) => conflict(copy, keyring, key.as_ref()),
@@ -211,6 +222,7 @@ impl ClientInner {
                 hint,
             ));
         }
+
         let Some((keyring, stored)) = keyring.zip(stored) else {
             return Ok(None);
         };
@@ -225,6 +237,7 @@ impl ClientInner {
                 hint,
             )
         })?;
+
         if copy.as_ref() != Some(&keyring)
             && let Err(error) = self.copy(bucket).update(stored, &key)
         {
@@ -239,7 +252,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `Denied` if this client is not a reader. `Unsafe` if the keyring does not follow the one that it saw last.
+    /// `Denied` if this client is not a reader. `Unsafe` if the keyring is not a successor of the
+    /// last keyring that this client saw.
     pub async fn seal_keys(&self, bucket: &BucketName) -> Result<Option<SealKeys>, ClientError> {
         Ok(self.inner.place(bucket).await?.keys()?)
     }
@@ -261,7 +275,8 @@ impl Client {
             })
     }
 
-    /// Returns a new secret, after its bound twin if the cluster can store bindings.
+    /// Generates a secret. Its bound twin precedes it in the result if the cluster can store
+    /// bindings.
     async fn new_secrets(&self) -> Result<Secrets, ClientError> {
         let secret = wmall_base::random::bytes();
         Ok(if self.supports_attributes().await? {
@@ -286,8 +301,9 @@ impl Client {
             .transpose()?)
     }
 
-    /// Seals an empty bucket. `owner` must be this client's [reader key](ReaderKey::load_or_create). It becomes the
-    /// first reader, and only it can change the keyring. Requires the `admin` scope.
+    /// Seals an empty bucket. `owner` must be this client's [reader
+    /// key](ReaderKey::load_or_create). The owner becomes the first reader, and only the owner can
+    /// change the keyring. Requires the `admin` scope.
     ///
     /// # Errors
     ///
@@ -306,9 +322,12 @@ impl Client {
             )
             .into());
         }
-        // This fails if the client has a copy, whose keys a new keyring would lose.
+
+        // Fail if this client has a copy of an earlier keyring, because a new keyring would lose
+        // its keys.
         self.inner
             .open_keyring(bucket, self.inner.copy(bucket).read()?, None)?;
+
         let secrets = self.new_secrets().await?;
         let keyring = Keyring::write(
             (bucket.as_str(), 1),
@@ -354,6 +373,7 @@ impl Client {
                     hint,
                 )
             })?;
+
         if key.owner_key() != owner {
             return Err(error(
                 ErrorCode::Denied,
@@ -362,6 +382,7 @@ impl Client {
             )
             .into());
         }
+
         match change {
             KeyringChange::Add(new) => new
                 .into_iter()
@@ -383,6 +404,7 @@ impl Client {
                     )
                     .into());
                 }
+
                 readers.retain(|reader| !removed.contains(reader));
                 secrets.extend(self.new_secrets().await?);
             }
@@ -403,10 +425,12 @@ impl Client {
                 secrets.extend([anchor, strict_mark(&anchor)].into_iter().chain(current));
             }
         }
+
         if readers.len() > MAX_READERS || secrets.len() > MAX_KEYS {
             let reason = format!("a keyring has at most {MAX_READERS} readers and {MAX_KEYS} keys");
             return Err(error(ErrorCode::OutOfBounds, reason, "continue in a new bucket").into());
         }
+
         let keyring = Keyring::write(
             (bucket.as_str(), version.saturating_add(1)),
             readers,
@@ -427,8 +451,10 @@ impl Client {
             .await
     }
 
-    /// Like [`Client::restore_keyring`], for any reader's copy. If the copy is no successor of the cluster's keyring, the
-    /// owner of both joins them: the result has all keys and a new one, for the readers that both list.
+    /// Like [`Client::restore_keyring`], but reads any reader's copy from `path`.
+    ///
+    /// If the copy and the cluster's keyring have diverged, and this client owns both, they are
+    /// merged. The result has the keys of both plus a new key, and only the readers that both list.
     ///
     /// # Errors
     ///
@@ -447,6 +473,7 @@ impl Client {
                 hint,
             )
         })?;
+
         let unusable = || {
             unreadable(
                 path,
@@ -456,6 +483,7 @@ impl Client {
         let own = Keyring::read(&bytes, bucket.as_str()).ok_or_else(unusable)?;
         let key = ReaderKey::load(&self.inner.identity_dir)?.ok_or_else(unusable)?;
         let own_secrets: Secrets = own.open(&key).ok_or_else(unusable)?;
+
         let Some(stored) = self.inner.read_bucket(bucket).await?.1 else {
             return self.set_keyring(bucket, None, bytes, &key).await;
         };
@@ -467,6 +495,7 @@ impl Client {
             })?;
             return self.set_keyring(bucket, Some(&stored), bytes, &key).await;
         };
+
         let next = match theirs.open::<Secrets>(&key) {
             Some(_) if conflict(&own, &theirs, Some(&key)).is_none() => stored.clone(),
             Some(_) if conflict(&theirs, &own, Some(&key)).is_none() => bytes,
@@ -478,6 +507,7 @@ impl Client {
                     .count();
                 secrets.extend(&own_secrets[common..]);
                 secrets.extend(self.new_secrets().await?);
+
                 let version = own.version.max(theirs.version).saturating_add(1);
                 let readers = theirs
                     .readers
@@ -498,6 +528,7 @@ impl Client {
                 return Err(error(ErrorCode::Unsafe, reason, hint).into());
             }
         };
+
         self.set_keyring(bucket, Some(&stored), next, &key).await
     }
 
@@ -516,8 +547,10 @@ impl Client {
                 keyring: keyring.clone(),
             })
             .await;
+        // Invalidate the cache even after an error, because the command may have taken effect.
         self.inner.buckets.forget(bucket);
         set?;
+
         let kept = self.inner.copy(bucket).update(&keyring, key);
         kept.map_err(|source| ClientError::Local {
             what: "the keyring was stored, but saving its local copy failed",

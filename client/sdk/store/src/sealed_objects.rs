@@ -20,7 +20,8 @@ const RECENT_MS: u64 = 10_000;
 type ObjectKeys = Result<Option<SealKeys>, RpcError>;
 
 impl ClientInner {
-    /// Like [`Self::place`], and reads the keyring again if it lacks the key of one of these stored ETags.
+    /// Like [`Self::place`], but reads the keyring again if the cached keys cannot decrypt one of
+    /// the stored `etags`.
     pub(crate) async fn place_for(
         self: &Arc<Self>,
         bucket: &BucketName,
@@ -34,7 +35,8 @@ impl ClientInner {
         }
     }
 
-    /// Looks up an object. A sealed one gets the size of its content, and decrypted attributes.
+    /// Looks up an object and its keys. For a sealed object, returns the plaintext size and
+    /// decrypted attributes.
     pub(crate) async fn find(
         self: &Arc<Self>,
         bucket: &BucketName,
@@ -42,7 +44,9 @@ impl ClientInner {
         with_attributes: bool,
     ) -> Result<(ResolvedObject, ObjectKeys), RpcError> {
         self.need_map().await?;
-        // Look both up at once. Only the first lookup in a sealed bucket has to be repeated.
+
+        // Look up the bucket and the object concurrently. A sealed object needs its attributes, so
+        // its lookup is repeated if the bucket was not yet known to be sealed.
         let with_attributes =
             with_attributes || self.acting_for.is_some() || self.buckets.was_sealed(bucket);
         let resolving = async { Ok(self.resolve(bucket, name, with_attributes).await) };
@@ -51,9 +55,12 @@ impl ClientInner {
             true => Box::pin(self.resolve(bucket, name, true)).await?,
             false => found?,
         };
+
         self.unseal(place, bucket, name, found).await
     }
 
+    /// Converts an object's stored size and attributes to plaintext, and selects the keys that may
+    /// decrypt its content.
     pub(crate) async fn unseal(
         self: &Arc<Self>,
         mut place: Place,
@@ -64,6 +71,7 @@ impl ClientInner {
         if found.record.file != found.file.id {
             return Err(unexpected());
         }
+
         let may_lack_key = match &found.attributes {
             Some(stored) => place.lacks_key_of(&stored.etag),
             None => {
@@ -74,6 +82,7 @@ impl ClientInner {
         if may_lack_key {
             place = self.current_place(bucket).await?;
         }
+
         place.correct(&mut found.record.size);
         let subject = Subject {
             bucket,
@@ -86,6 +95,7 @@ impl ClientInner {
             .take()
             .map(|stored| place.open(stored, Some(subject)))
             .transpose();
+
         let keys = opened.and_then(|attributes| {
             found.attributes = attributes;
             Ok(place
@@ -115,7 +125,8 @@ impl Client {
         self.get(&Source::File(file), None).await?.key_id().await
     }
 
-    /// Returns the one of `keys` that sealed a file, so that its id can be recomputed from its content.
+    /// Returns the key among `keys` that sealed a file, so that the file's id can be recomputed
+    /// from its content. Returns all of `keys` if none matches.
     ///
     /// # Errors
     ///
@@ -140,15 +151,18 @@ impl Client {
     ) -> Result<(), ClientError> {
         let (mut download, mut attributes) = self.get_with_attributes(bucket, name).await?;
         let old = download.manifest().id();
+        // A default ETag is derived from the file id, which changes with the key.
         if attributes.etag == Attributes::default_etag(old) {
             attributes.etag.clear();
         }
+
         let options = PutOptions {
             object: Some((bucket.clone(), name.clone())),
             condition: Condition::Match(old),
             chunk_size: Some(download.manifest().chunk_size()),
             ..PutOptions::default()
         };
+
         let is_locking = matches!(
             self.versioning(bucket.clone()).await?,
             Versioning::Locking(_)
@@ -164,6 +178,7 @@ impl Client {
             .lock
             .retention
             .take_if(|retention| !retention.binds(self.inner.map.now_ms(), false) || !is_locking);
+
         let mut writer = self.writer(options).await?;
         while let Some(bytes) = download.next().await? {
             writer.write(&bytes).await?;

@@ -86,7 +86,7 @@ pub(crate) struct ClientInner {
     pub(crate) direct_shards: Arc<DirectShards>,
     pub(crate) uploads: Arc<Windows>,
     pub(crate) downloads: Arc<Windows>,
-    /// Background tasks that renew the certificate and tick `running`.
+    /// Background tasks that renew the certificate and tick the clock of running time.
     tasks: Arc<[AbortOnDropHandle<()>; 2]>,
     /// Set if a gateway acts for an access key, or with `Some(None)` for an anonymous caller.
     pub(crate) acting_for: Option<Option<KeyId>>,
@@ -96,7 +96,8 @@ pub(crate) struct ClientInner {
     /// The current wait for the metadata nodes, if any.
     wait: Mutex<Option<Wait>>,
     pub(crate) buckets: BucketCache,
-    /// Also holds the reader key, and the keyrings that this client has opened.
+    /// Directory with the client's certificates, its reader key, and copies of the keyrings that it
+    /// has opened.
     pub(crate) identity_dir: PathBuf,
 }
 
@@ -176,9 +177,11 @@ impl Client {
         if config.metadata.is_empty() {
             return Err(RpcError::new(ErrorCode::BadRequest, CHAIN_ONLY).into());
         }
+
         let identity = Identity::load(&config.identity_dir)?;
         let endpoint = Endpoint::client(&identity)?;
         let members = Arc::new(Members::new(endpoint.clone(), &config.metadata));
+
         let renewal = Renewal {
             folder: config.identity_dir.clone(),
             by: RenewBy::Members(members.clone()),
@@ -194,17 +197,20 @@ impl Client {
                 );
             }
         }
+
         let renewal = renews.then(|| renewal.run(endpoint.clone(), |_| {}));
         let renewal = wmall_tasks::spawn(async {
             if let Some(renewal) = renewal {
                 renewal.await
             }
         });
+
         let running = Arc::new(Running::new());
         let looking = wmall_tasks::spawn({
             let running = running.clone();
             async move { running.keep_ticking().await }
         });
+
         let inner = Arc::new(ClientInner {
             queues: Queues::new(),
             tasks: Arc::new([renewal, looking].map(AbortOnDropHandle::new)),
@@ -295,6 +301,7 @@ impl ClientInner {
             (_, Request::Metadata(request)) if wants_grants => request.clone(),
             _ => return Cow::Borrowed(request),
         };
+
         Cow::Owned(if wants_grants {
             Request::Granting(inner)
         } else {
@@ -302,7 +309,8 @@ impl ClientInner {
         })
     }
 
-    /// Sorts the leading slots, which are equally healthy, by distance.
+    /// Sorts the healthy slots at the front of `slots` by distance. The remaining slots keep their
+    /// order.
     pub(crate) async fn nearest_first(&self, mut slots: Vec<SlotTarget>) -> Vec<SlotTarget> {
         let is_usable = |slot: &&SlotTarget| !(slot.silent || slot.slow || slot.is_filling);
         let rest = slots.split_off(slots.iter().take_while(is_usable).count());
@@ -338,6 +346,7 @@ impl ClientInner {
                 .members
                 .call_until(&self.wrap(&request), self.deadline())
                 .await;
+
             // If this process was suspended, the failure says nothing about the nodes, so retry. Every
             // request is safe to repeat.
             let failed = answer.as_ref().is_err_and(|e| e.code.is_transient());
@@ -346,6 +355,7 @@ impl ClientInner {
             }
             *self.waiting() = None;
         };
+
         // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
         // time counts against the next request. Any other response, or an error, ends the wait.
         let is_map = matches!(
@@ -359,6 +369,7 @@ impl ClientInner {
             .map(|wait| Wait { map_at, ..wait });
         drop(ends_wait);
         *self.waiting() = continued;
+
         if let Ok(Response::Status(status)) = &answer {
             self.map.set_level(status.feature_level);
         }
@@ -388,7 +399,8 @@ impl ClientInner {
         .map_err(|refused| refused.error)
     }
 
-    /// Reads the cluster's clock in the background if the next command would have to wait for that.
+    /// Refreshes the reading of the cluster's clock in the background before it gets too old, so
+    /// that the next command does not have to wait for a refresh.
     pub(crate) fn prepare_command(self: &Arc<Self>) {
         if self.map.claim_clock_refresh(MAX_CLOCK_READING_AGE / 2) {
             let this = self.clone();
@@ -452,6 +464,7 @@ impl ClientInner {
             query,
         }
         .into();
+
         let left = self.deadline().saturating_duration_since(Instant::now());
         let _ends_wait = EndsWait(self);
         match self
@@ -526,7 +539,8 @@ impl ClientInner {
         self.read_map().await.map(drop)
     }
 
-    /// Refreshes the cluster map before a chunk is retried. Between sites, the nearest member may be cut off.
+    /// Refreshes the cluster map before a chunk is retried. Asks the leader if the cluster spans
+    /// sites, because the nearest member may be partitioned from the others.
     pub(crate) async fn refresh_for_retry(&self) {
         let _ = if self.is_wide_area() {
             self.refresh_from_leader().await
@@ -551,6 +565,7 @@ impl ClientInner {
     fn apply_map(&self, reply: TopologyReply) -> Result<bool, RpcError> {
         let is_of_leader = reply.suspects.is_some();
         self.map.update(reply)?;
+
         let topology = self.map.topology();
         self.endpoint.set_revoked(&topology.revoked);
         self.members.learn(&topology.members);
@@ -567,6 +582,7 @@ impl ClientInner {
         if let Ok(Some(pool)) = choose_pool(&self.map.topology(), name, scheme) {
             return Ok(pool);
         }
+
         self.refresh_from_leader().await?;
         choose_pool(&self.map.topology(), name, scheme)?.ok_or_else(|| match (name, scheme) {
             (Some(name), _) => RpcError::not_found(format!("pool named {name}"))
@@ -613,6 +629,7 @@ fn choose_pool(
             && scheme.is_none_or(|scheme| pool.scheme == scheme)
     };
     let mut pools = topology.pools.values().map(|t| &t.pool).filter(fits);
+
     match (pools.next(), pools.next()) {
         (None, _) => Ok(None),
         (Some(only), None) => Ok(Some(only.clone())),

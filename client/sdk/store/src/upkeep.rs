@@ -1,5 +1,5 @@
-//! Moves between pools, lifecycle rules and the reports of mirrors. They require feature level 7, and can fail with the
-//! [common errors](Client#errors).
+//! Calls for moves between pools, lifecycle rules and mirror reports. They require feature level 7,
+//! and can fail with the [common errors](Client#errors).
 
 use wmall_proto::copies::mirror_name;
 use wmall_proto::health::{MirrorReport, Upkeep};
@@ -11,7 +11,8 @@ use crate::error::ClientError;
 use crate::store::{Client, unexpected};
 
 impl Client {
-    /// Returns `None` if the metadata nodes run a release that cannot decode the query.
+    /// Performs a linearizable read. Returns `None` if the metadata nodes run a release that cannot
+    /// decode the query.
     pub(crate) async fn read_if_known(
         &self,
         query: Query,
@@ -36,7 +37,7 @@ impl Client {
         }
     }
 
-    /// Returns the moves and the mirrors. A cluster of an earlier release has none.
+    /// Returns the status of pool moves and mirrors. A cluster of an earlier release reports none.
     pub async fn upkeep(&self) -> Result<Upkeep, ClientError> {
         match self.read_if_known(Query::Upkeep).await? {
             Some(QueryReply::Upkeep(upkeep)) => Ok(upkeep),
@@ -108,8 +109,9 @@ impl Client {
         Ok(Some(plan))
     }
 
-    /// Returns the files without a name that are in their undelete period, each with its end.
-    /// Metadata nodes of an earlier release list none.
+    /// Returns the unnamed files that are in their undelete period, each with the time at which
+    /// that period ends. Metadata nodes of an earlier release list none.
+    ///
     /// Internal and unstable.
     #[doc(hidden)]
     pub async fn removed_files(&self) -> Result<Vec<(FileId, u64)>, ClientError> {
@@ -125,8 +127,9 @@ impl Client {
         Ok(files)
     }
 
-    /// Returns the time before which a bucket may have forgotten writes. It is 0 once this user's
-    /// `mirror` has completed a later pass.
+    /// Returns the time before which writes may be missing from a bucket. Returns 0 once this
+    /// user's `mirror` has completed a pass after that time.
+    ///
     /// Internal and unstable.
     #[doc(hidden)]
     pub async fn unreconciled_before_ms(
@@ -151,12 +154,13 @@ impl Client {
         })
     }
 
-    /// Fails with `Unsafe` from a metadata restore until an operator has reviewed it. Call this
-    /// before you replace or remove data elsewhere because of what the cluster lists.
+    /// Fails with `Unsafe` if the metadata was restored and no operator has reviewed the restore
+    /// yet. Call this before you replace or remove data elsewhere based on the cluster's listings.
     pub async fn check_reviewed(&self) -> Result<(), ClientError> {
         if !self.status().await?.deletion_held {
             return Ok(());
         }
+
         let error = wmall_proto::RpcError::new(
             ErrorCode::Unsafe,
             "the source's metadata was restored, so the destination may have newer data; nothing was changed",

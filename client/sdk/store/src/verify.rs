@@ -98,6 +98,7 @@ impl VerifyReport {
         self.pieces_unasked += other.pieces_unasked;
         self.pieces_absent += other.pieces_absent;
         self.unreadable += other.unreadable;
+
         self.troubles.extend(other.troubles);
         let surplus = self.troubles.len().saturating_sub(MAX_TROUBLES) as u64;
         self.troubles_unlisted += other.troubles_unlisted + surplus;
@@ -140,6 +141,7 @@ impl Client {
             file: Some(manifest.id()),
             ..VerifyReport::default()
         };
+
         let mut running = JoinSet::new();
         let mut waiting = all_chunks(&manifest);
         loop {
@@ -151,6 +153,7 @@ impl Client {
                     async move { store.verify_chunk(pool, chunk, length, deep).await },
                 );
             }
+
             let Some(joined) = running.join_next().await else {
                 return Ok(report);
             };
@@ -204,6 +207,7 @@ impl ClientInner {
             if report.is_good() && report.is_complete() {
                 return Ok(report);
             }
+
             self.refresh().await?;
             let now = self.chunk_view(pool, chunk).await?;
             if seen == Some(now.row_version) && now.pieces == view.pieces {
@@ -211,6 +215,7 @@ impl ClientInner {
             }
             view = now;
         }
+
         self.verify_chunk_once(&view, pool, (chunk, origin), length, deep)
             .await
     }
@@ -228,6 +233,7 @@ impl ClientInner {
             ..VerifyReport::default()
         };
         report.grades.add(view.grade, 1);
+
         let trouble = |node, what: String| VerifyTrouble { chunk, node, what };
         for piece in absent_pieces(&view.pieces) {
             report.pieces_absent += 1;
@@ -236,6 +242,7 @@ impl ClientInner {
                 .troubles
                 .push(trouble(Some(piece.node.clone()), what));
         }
+
         let topology = self.map.topology();
         let unknown = || {
             RpcError::not_found(format!(
@@ -246,6 +253,7 @@ impl ClientInner {
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
         let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
         let piece_length = scheme.piece_length(length);
+
         let wanted = |slot: u8| {
             // A shard without a recorded digest is compared with zeros, so it always fails.
             let digest = Some(
@@ -272,6 +280,7 @@ impl ClientInner {
                 .iter()
                 .any(|p| p.disk == disk && p.state == PieceState::Live)
         };
+
         for slot in self.map.places(&topology, row, usize::from(chunk.0[31])) {
             if live(slot.disk) {
                 match self
@@ -288,6 +297,7 @@ impl ClientInner {
                     }
                 }
             }
+
             if (deep && !live(slot.disk)) || (!deep && report.pieces_good >= scheme.needed() as u64)
             {
                 continue;
@@ -318,7 +328,8 @@ impl ClientInner {
         Ok(report)
     }
 
-    /// Reads a whole chunk. Valid shards only match their committed digests, so the chunk is also encoded again.
+    /// Checks that a whole chunk is readable. An erasure-coded chunk is also encoded again, because
+    /// a shard can match its committed digest and still have been encoded wrongly.
     async fn verify_content(
         self: &Arc<Self>,
         view: &ChunkView,
@@ -389,6 +400,7 @@ impl ClientInner {
             Response::Attested(signed) => signed,
             _ => return Err(unexpected()),
         };
+
         let disk = topology.disks.get(&slot.disk);
         let disk =
             disk.ok_or_else(|| RpcError::internal("the slot's disk is not in the cluster map"))?;
@@ -401,6 +413,7 @@ impl ClientInner {
             slot: slot.slot,
             length,
         };
+
         let cluster = self.endpoint.peer().cluster;
         let right =
             signed.attestation == expected && signed.verify(&cluster, &disk.public_key).is_ok();
@@ -467,6 +480,7 @@ mod tests {
         }
         assert_eq!((report.pieces_unasked, report.pieces_bad), (4, 0));
         assert!(report.is_good() && !report.is_complete());
+
         for code in [
             ErrorCode::NotFound,
             ErrorCode::HashMismatch,
@@ -491,6 +505,7 @@ mod tests {
             troubles: vec![trouble; 60],
             ..VerifyReport::default()
         };
+
         let mut report = VerifyReport::default();
         (0..3).for_each(|_| report.add(part.clone()));
         assert_eq!(
@@ -517,6 +532,7 @@ mod tests {
             incarnation: wmall_proto::Incarnation([1; 16]),
             state,
         });
+
         let absent = Vec::from_iter(absent_pieces(&pieces).map(|piece| (piece.slot, piece.state)));
         assert_eq!(absent, [(1, Suspect), (2, Missing)]);
     }

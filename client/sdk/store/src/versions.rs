@@ -18,7 +18,7 @@ use crate::get::Source;
 use crate::store::{Client, needs_versions, unexpected};
 
 impl Client {
-    /// Returns `None` below feature level 7.
+    /// Performs a linearizable read, or returns `None` below feature level 7.
     async fn read_if_supported(&self, query: Query) -> Result<Option<QueryReply>, ClientError> {
         Ok(if self.inner.supports_versions().await? {
             Some(self.inner.read(query).await?)
@@ -39,6 +39,7 @@ impl Client {
         let Ok(FoundVersion::Object(object, mut info)) = found else {
             return Ok(found?);
         };
+
         let (object, keys) = self
             .inner
             .unseal(place, &wanted.bucket, &wanted.name, *object)
@@ -74,11 +75,13 @@ impl Client {
                 more,
             ));
         };
+
         let etags = Vec::from_iter(entries.iter().filter_map(|entry| match &entry.kind {
             VersionKind::Object { etag, .. } => etag.as_deref(),
             _ => None,
         }));
         let place = self.inner.place_for(&listing.bucket, &etags).await?;
+
         for entry in &mut entries {
             if let VersionKind::Object { record, etag, .. } = &mut entry.kind {
                 place.correct(&mut record.size);
@@ -105,6 +108,7 @@ impl Client {
                 .await
                 .map(|()| VersionOutcome::default());
         }
+
         let command = NameCommand::Version(version, change);
         match self
             .inner
@@ -167,8 +171,8 @@ impl Client {
         })
     }
 
-    /// Returns whether the caller has a permission on a name, by a scope or a right. Below feature level 7, it only finds
-    /// that a public bucket can be read.
+    /// Returns whether a scope or a bucket right gives the caller a permission on an object name.
+    /// Below feature level 7, returns true only for reading from a public bucket.
     pub async fn permits(
         &self,
         bucket: &BucketName,
@@ -182,6 +186,7 @@ impl Client {
             Ok(None) if permission == Permission::Read => self.is_public(bucket.clone()).await,
             reply => reply.map(|reply| reply.is_some()),
         };
+
         permits.or_else(|error| {
             if error.code() == ErrorCode::Denied {
                 Ok(false)
@@ -235,6 +240,7 @@ impl Client {
     }
 }
 
+/// Presents a plain listing entry as the version `null`, for clusters below feature level 7.
 fn only_version(entry: ListEntry, etag: Option<String>) -> VersionEntry {
     let (name, kind) = match entry {
         ListEntry::Prefix { prefix } => (prefix, VersionKind::Prefix),
@@ -248,6 +254,7 @@ fn only_version(entry: ListEntry, etag: Option<String>) -> VersionEntry {
             },
         ),
     };
+
     VersionEntry {
         name,
         version: VersionId::Null,

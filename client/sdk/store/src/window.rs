@@ -12,9 +12,10 @@ use wmall_proto::NodeName;
 use wmall_transport::Target;
 use wmall_transport::progress::Progress;
 
+/// Time in which a node should be able to transfer a full window.
 const TARGET: Duration = Duration::from_secs(2);
 const INITIAL_BYTES: u64 = 8 << 20;
-/// Smaller transfers never wait for large ones.
+/// Transfers below this size bypass the window, so they never wait behind large transfers.
 const MIN_BYTES: u64 = 512 << 10;
 
 struct Window {
@@ -31,6 +32,7 @@ struct Usage {
     done: u64,
 }
 
+/// Bytes reserved in a window, which are released on drop.
 struct Reserved<'a>(&'a Window, u64);
 
 impl Drop for Reserved<'_> {
@@ -39,7 +41,8 @@ impl Drop for Reserved<'_> {
     }
 }
 
-/// The windows of one direction. Bounded by the number of nodes in the cluster map.
+/// One window per data node, for either uploads or downloads. Bounded by the number of nodes in the
+/// cluster map.
 #[derive(Default)]
 pub(crate) struct Windows(Mutex<HashMap<NodeName, Arc<Window>>>);
 
@@ -57,6 +60,7 @@ impl Windows {
                 progress: Progress::default(),
             })
         };
+
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -75,23 +79,28 @@ impl Windows {
         if bytes < MIN_BYTES || target.address.is_loopback() {
             return transfer.await;
         }
+
         let window = self.of(&target.node);
         let waiting = async {
             let turn = window.queue.lock().await;
             let fits =
                 |usage: &Usage| usage.in_flight == 0 || usage.in_flight + bytes <= usage.limit;
             let room = async { drop(window.usage.subscribe().wait_for(fits).await) };
-            // Transfers that have stalled do not use the link.
+            // Stop waiting if the transfers in flight have stalled, because they are not using the
+            // link.
             let _ = window.progress.timeout(TARGET, room).await;
             turn
         };
         let turn = window.progress.share(waiting).await;
+
         window.usage.send_modify(|usage| usage.in_flight += bytes);
         let _reserved = Reserved(&window, bytes);
         drop(turn);
+
         let started = Instant::now();
         let done_before = window.usage.borrow().done;
         let output = window.progress.track(transfer).await?;
+
         window.usage.send_modify(|usage| {
             usage.done += bytes;
             usage.limit = ((usage.done - done_before) as f64
@@ -120,6 +129,7 @@ mod tests {
                 .now_or_never()
                 .is_some()
         };
+
         let mut running = Box::pin(windows.run(
             &target,
             INITIAL_BYTES,
@@ -127,6 +137,7 @@ mod tests {
         ));
         assert!((&mut running).now_or_never().is_none());
         assert_eq!([4096, MIN_BYTES].map(passes), [true, false]);
+
         drop(running);
         assert!(passes(2 * INITIAL_BYTES));
     }

@@ -31,6 +31,7 @@ impl ClientInner {
         let Some(write) = write else {
             return self.members.try_until(&self.wrap(request), deadline).await;
         };
+
         match self
             .combine(&self.queues.writes, (write, 0), send_writes)
             .await
@@ -65,6 +66,7 @@ impl ClientInner {
         // Start the wait now, so that a single call after a failed batch shares its timeout.
         self.deadline();
         let _ends_wait = EndsWait(self);
+
         let joined = self
             .combine(
                 &self.queues.names,
@@ -75,6 +77,7 @@ impl ClientInner {
         if let Joined::Done(result) = joined {
             return result;
         }
+
         let bucket = bucket.clone();
         let name = name.clone();
         // Release 0.1.0 does not know the query for attributes.
@@ -95,7 +98,8 @@ impl ClientInner {
         }
     }
 
-    /// Like [`Self::resolve`], for a version. Below feature level 7, every object has only the version `null`.
+    /// Like [`Self::resolve`], but looks up a version of an object. Below feature level 7, every
+    /// object has only the version `null`.
     pub(crate) async fn inspect(
         self: &Arc<Self>,
         wanted: &VersionRef,
@@ -108,6 +112,8 @@ impl ClientInner {
                 _ => Ok(FoundVersion::Object(found.into(), VersionInfo::default())),
             };
         }
+
+        // Start the wait now, so that a single call after a failed batch shares its timeout.
         self.deadline();
         let _ends_wait = EndsWait(self);
         let joined = match with_parts {
@@ -120,6 +126,7 @@ impl ClientInner {
         if let Joined::Done(result) = joined {
             return result;
         }
+
         match self
             .read(Query::Inspect {
                 versions: vec![wanted.clone()],
@@ -141,7 +148,8 @@ impl ClientInner {
     }
 }
 
-/// Returns whether a result is final. Another member, or a later attempt, may not repeat any other error.
+/// Returns whether a result is final: a success, or an error that another member or a later attempt
+/// would also return.
 fn is_final<T>(result: &Result<T, RpcError>) -> bool {
     !result.as_ref().is_err_and(|error| error.code.is_own_view())
 }
@@ -173,6 +181,7 @@ async fn send_names(store: Arc<ClientInner>, calls: Vec<(Name, Caller<Resolved>)
     else {
         return;
     };
+
     reply_to_lookups(
         &store,
         &store.queues.names,
@@ -198,6 +207,7 @@ async fn send_versions(
     let Ok(Response::Read(QueryReply::Inspected(results))) = store.send_batch(request).await else {
         return;
     };
+
     reply_to_lookups(
         &store,
         &store.queues.versions,
@@ -207,8 +217,11 @@ async fn send_versions(
     );
 }
 
+/// A waiting caller and the result of its lookup.
 type Lookup<T> = (Caller<Result<T, RpcError>>, Result<T, RpcError>);
 
+/// Replies to each caller whose result is final and has a complete chunk list. The other callers
+/// fall back to single lookups.
 fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
     store: &ClientInner,
     queue: &Combiner<I, Result<T, RpcError>>,
@@ -223,6 +236,7 @@ fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
     store
         .queues
         .expect_after_names(queue, lookups.len(), small.count(), started.elapsed());
+
     // A single lookup returns a longer chunk list atomically with the name, before the file can be deleted.
     let is_truncated =
         |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();

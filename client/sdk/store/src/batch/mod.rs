@@ -19,11 +19,12 @@ use crate::store::ClientInner;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the cluster's answer is trusted. It changes with an upgrade, or with a restore of older metadata.
 const PROBE_EVERY: Duration = Duration::from_secs(60);
-/// How long calls stay single after the question got no answer.
+/// How long batching stays off after an inconclusive probe.
 const PROBE_RETRY: Duration = Duration::from_secs(2);
 
 impl ClientInner {
-    /// Adds a call of `bytes` bytes to a queue whose batches `send` sends, unless the call should run alone.
+    /// Adds a call of `bytes` bytes to `queue`, unless the call should run alone. `send` sends the
+    /// resulting batch.
     async fn combine<
         I: Send + 'static,
         O: Send + 'static,
@@ -37,6 +38,7 @@ impl ClientInner {
         if self.queues.accepted() == Some(false) {
             return Joined::Single { _in_flight: None };
         }
+
         let joined = queue.join(item, bytes, || {
             let store = self.clone();
             Box::new(move |calls| {
@@ -61,8 +63,10 @@ impl ClientInner {
         if let Some(accepted) = self.queues.accepted() {
             return accepted;
         }
+
         let probe = MetadataRequest::Resolve(Vec::new()).into();
         let answer = self.members.open(&self.wrap(&probe), PROBE_TIMEOUT).await;
+
         // An older release cannot decode the request, and answers `BadRequest`.
         let inconclusive = answer
             .as_ref()

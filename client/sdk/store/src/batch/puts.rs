@@ -62,6 +62,7 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<Stored>)>) {
             slots,
         });
     }
+
     // A chunk that waits for every slot must not hold up those that need only a quorum.
     let (all, quorum) = placed
         .into_iter()
@@ -85,6 +86,7 @@ fn by_primary(endpoint: &Endpoint, mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
         rest.iter()
             .flat_map(|chunk| &chunk.slots)
             .for_each(|s| *counts.entry(&s.target.node).or_default() += 1);
+
         // Choose among the slots of one chunk, whose order depends on its hash. That spreads ties over the nodes.
         let candidates = rest
             .iter()
@@ -98,6 +100,7 @@ fn by_primary(endpoint: &Endpoint, mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
         let Some(node) = best.map(|(slot, _)| slot.target.node.clone()) else {
             return groups;
         };
+
         rest.iter_mut()
             .for_each(|chunk| chunk.slots.sort_by_key(|slot| slot.target.node != node));
         let is_there = |chunk: &mut Placed| {
@@ -115,6 +118,7 @@ async fn send_group(store: &ClientInner, group: Vec<Placed>) {
     let begun = store.running.now();
     let started = Instant::now();
     let answer = call(store, &group).await;
+
     // Do not blame a node if this process was suspended during the call.
     let blame = store.running.stopped_since(begun).is_none();
     let avoid = |slot: &SlotTarget, error: &RpcError| {
@@ -125,6 +129,7 @@ async fn send_group(store: &ClientInner, group: Vec<Placed>) {
     let results = answer
         .inspect_err(|error| avoid(&group[0].slots[0], error))
         .unwrap_or_default();
+
     store
         .queues
         .expect_after_puts(results.iter().flatten().count(), started.elapsed());
@@ -137,6 +142,7 @@ async fn send_group(store: &ClientInner, group: Vec<Placed>) {
                 .filter(|slot| slot.slot == failure.slot)
                 .for_each(|slot| avoid(slot, &failure.error));
         }
+
         chunk.caller.reply(Stored {
             row_version: chunk.row_version,
             outcome,
@@ -165,6 +171,7 @@ async fn call(
         shard: None,
     };
     let request = DataRequest::PutBatch(group.iter().map(request).collect()).into();
+
     let mut call = store
         .endpoint
         .open(&group[0].slots[0].target, &request, PUT_TIMEOUT)
@@ -175,6 +182,7 @@ async fn call(
             break;
         }
     }
+
     match call.finish().await?.response {
         Response::PutBatch(results) if results.len() == group.len() => Ok(results),
         _ => Err(unexpected()),

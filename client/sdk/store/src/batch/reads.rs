@@ -22,9 +22,9 @@ use crate::store::{ClientInner, unexpected};
 
 /// How long a node may send nothing before the remaining chunks are read singly, with hedging.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a node may send only a trickle.
+/// Timeout for a node that keeps sending, but too slowly to count as progress.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a shard may at least lag behind the others of its chunk.
+/// Minimum time to wait for a shard after another shard of its chunk has arrived.
 const MIN_SHARD_WAIT: Duration = Duration::from_millis(100);
 
 /// A replica or a shard to read.
@@ -90,6 +90,7 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
             });
             piece
         });
+
         chunks.push(deliver(read, pieces.collect(), allowance, caller));
     }
 
@@ -121,7 +122,7 @@ async fn collect(
     Some(pieces)
 }
 
-/// Passes a chunk on if all its pieces arrive, and it is intact.
+/// Replies to `caller` with the chunk if all its pieces arrive and the chunk matches its id.
 async fn deliver(
     read: SmallRead,
     pieces: Vec<oneshot::Receiver<Vec<u8>>>,
@@ -131,6 +132,7 @@ async fn deliver(
     let Some(pieces) = collect(pieces, allowance).await else {
         return;
     };
+
     let mut bytes = match <[_; 1]>::try_from(pieces) {
         Ok([replica]) => replica,
         Err(shards) => shards.concat(),
@@ -171,6 +173,7 @@ async fn read_group(
 /// the whole batch in memory.
 async fn read_piece(body: &mut Body, length: usize, stall: Duration) -> Result<Vec<u8>, RpcError> {
     check_limit("bytes per piece", length, MAX_PIECE_BYTES)?;
+
     let mut bytes = Vec::with_capacity(length);
     while bytes.len() < length {
         let part = tokio::time::timeout(stall, body.next_of(length - bytes.len())).await;

@@ -22,8 +22,9 @@ use crate::store::ClientInner;
 
 /// How long a read from one slot may make no progress.
 pub(super) const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a chunk is retried, not counting time in which this process was suspended. A round that a slow link has
-/// prolonged counts as half of it.
+/// How long a chunk is retried, not counting time in which this process was suspended. One round
+/// over the slots counts for at most half of this deadline, so that a slow link still allows a
+/// retry.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between rounds over all slots.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -43,6 +44,7 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
+    /// Describes a whole replica, whose digest is the chunk id.
     pub(crate) fn copy(pool: PoolId, (chunk, origin): (ChunkId, Origin), length: u32) -> Self {
         Self {
             pool,
@@ -91,6 +93,7 @@ impl ClientInner {
         let begun = self.running.now();
         let mut transferring = Duration::ZERO;
         let mut tried = vec![pool];
+
         loop {
             let round = self.running.now();
             // Retrying cannot help a caller who gets no grant.
@@ -102,6 +105,7 @@ impl ClientInner {
             {
                 return Err(error);
             }
+
             if !self.map.topology().pools.contains_key(&pool) {
                 pool = Box::pin(self.next_pool(origin, pool)).await.unwrap_or(pool);
             }
@@ -109,6 +113,7 @@ impl ClientInner {
             let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
             let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
             let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
+
             let slots = self
                 .nearest_first(self.map.places(&topology, row, scheme.first_slot(&chunk)))
                 .await;
@@ -122,6 +127,7 @@ impl ClientInner {
                 Ok(parts) => return Ok(parts),
                 Err(error) => error,
             };
+
             transferring += self.running.since(round).saturating_sub(CHUNK_DEADLINE / 2);
             if self.running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
                 let reason =
@@ -129,6 +135,7 @@ impl ClientInner {
                 return Err(RpcError::new(ErrorCode::Unavailable, reason)
                     .hint("`wmall chunk show` lists the disks that should hold its pieces"));
             }
+
             if topology.pools.len() > 1
                 && let Some(current) = Box::pin(self.next_pool(origin, pool)).await
             {
@@ -138,12 +145,14 @@ impl ClientInner {
                     continue;
                 }
             }
+
             tokio::time::sleep(PAUSE).await;
             Box::pin(self.refresh_for_retry()).await;
         }
     }
 
-    /// Returns the pool of a chunk's file to try after `pool`, which the file may have left.
+    /// Returns the next pool after `pool` that stores the chunk's file. Returns the file's first
+    /// pool if `pool` is its last or no longer stores it.
     async fn next_pool(&self, origin: Origin, pool: PoolId) -> Option<PoolId> {
         let pools = self
             .file_page(origin.file, u64::MAX)
@@ -151,11 +160,14 @@ impl ClientInner {
             .ok()?
             .record
             .pools;
+
         let following = pools.iter().skip_while(|other| **other != pool).nth(1);
         let current = *following.or(pools.first())?;
         self.need_pool(current).await.ok().map(|()| current)
     }
 
+    /// Reads a replica from the first slot that delivers it. Starts another read whenever one fails
+    /// or stalls.
     async fn race(
         self: &Arc<Self>,
         slots: Vec<SlotTarget>,
@@ -165,12 +177,14 @@ impl ClientInner {
         let progress = Progress::default();
         let mut running = FuturesUnordered::new();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has no disks");
+
         loop {
             if let Some(slot) = waiting.next() {
                 running.push(progress.track(self.read_slot(slot, wanted)));
             } else if running.is_empty() {
                 return Err(last);
             }
+
             let hedge = if waiting.len() == 0 {
                 SLOT_TIMEOUT
             } else {
@@ -184,8 +198,9 @@ impl ClientInner {
         }
     }
 
-    /// Returns how long reads may make no progress before another slot is read as well. Within a site, that is the
-    /// 95th percentile of read latency. A second read from another site costs more and helps later.
+    /// Returns how long reads may make no progress before another slot is read as well. Within a
+    /// site, the delay is the 95th percentile of read latency. Across sites it is longer, because a
+    /// second read costs more and takes longer to help.
     pub(super) fn hedge_delay(&self, slots: &[SlotTarget], bytes: u32) -> Duration {
         match self
             .endpoint
@@ -204,7 +219,7 @@ impl ClientInner {
     ) -> Result<Vec<Bytes>, RpcError> {
         let reading =
             Box::pin(self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)));
-        // Within a site, the wait for the window could exceed the hedge delay.
+        // Within a site, bypass the download window: waiting for it could exceed the hedge delay.
         if self.endpoint.allowance([&slot.target]).is_zero() {
             return reading.await;
         }
@@ -228,11 +243,13 @@ impl ClientInner {
         };
         let begun = self.running.now();
         let outcome = progress::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted, pass)).await;
+
         // Do not blame the node if this process was suspended during the read.
         let stopped = self.running.stopped_since(begun).is_some();
         // A read that failed with an error says nothing about the disk's speed.
         timing.ended = Some(matches!(outcome, Ok(Ok(_)) | Err(_)) && !stopped);
         drop(timing);
+
         let late = |_| {
             RpcError::new(
                 ErrorCode::Timeout,
@@ -240,6 +257,7 @@ impl ClientInner {
             )
         };
         let outcome = outcome.map_err(late).and_then(|o| o);
+
         if let Err(error) = &outcome {
             match error.code {
                 ErrorCode::NotFound if slot.moving => {}
@@ -278,6 +296,7 @@ impl ClientInner {
             self.grants.cached(wanted.origin),
             DataRequest::CheckPiece(check),
         );
+
         wmall_tasks::spawn(async move {
             let _ = endpoint.call(&target, &check, SLOT_TIMEOUT).await;
         });
@@ -308,11 +327,13 @@ impl ClientInner {
             length: length.saturating_add(1),
         };
         let read = showing(pass, DataRequest::ReadPiece(read));
+
         let call = self
             .endpoint
             .open(&slot.target, &read, SLOT_TIMEOUT)
             .await?;
         let mut reply = call.finish().await?;
+
         let mut hasher = PartHasher::default();
         let parts = collect(&mut reply.body, length as usize, |part| {
             if digest.is_some() {
@@ -323,6 +344,7 @@ impl ClientInner {
         if digest.is_none_or(|digest| hasher.finish() == digest) {
             return Ok(parts);
         }
+
         tracing::warn!(
             name: "wrong_bytes_asking_another_node",
             node = %slot.target.node, %chunk,

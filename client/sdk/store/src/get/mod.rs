@@ -80,8 +80,9 @@ impl Client {
     /// Every chunk is verified against the file's id before its bytes are returned, also in a ranged read. No
     /// chunk is fetched until the [`Download`] is read.
     ///
-    /// An object of a sealed bucket is decrypted, which fails with `Denied` unless this client is a reader. A file by id
-    /// is returned as it is stored.
+    /// An object of a sealed bucket is decrypted, which fails with `Denied` unless this client is
+    /// one of the bucket's readers. A file requested by id is returned as stored, without
+    /// decryption.
     ///
     /// # Errors
     ///
@@ -194,6 +195,7 @@ impl Client {
             )
             .into());
         }
+
         let (manifest, pool) = self.complete_manifest(page, pool).await?;
         let download = Download::new(self.inner.clone(), (Arc::new(manifest), pool), None, keys)?;
         download.copy_to(&mut bytes, None).await.map(|_| bytes)
@@ -226,6 +228,7 @@ impl Client {
                 (file, Some(pool))
             }
         };
+
         let id = page.id;
         // Any metadata node may have responded, and none is trusted: verify against the requested id.
         if matches!(source, Source::File(asked) if *asked != id) {
@@ -254,6 +257,7 @@ impl Client {
             mut chunks,
             ..
         } = page;
+
         let count = record.chunk_count();
         while (chunks.len() as u64) < count {
             let next = self.inner.file_page(id, chunks.len() as u64).await?;
@@ -266,6 +270,7 @@ impl Client {
             }
             chunks.extend(next.chunks);
         }
+
         let FileRecord {
             size,
             chunk_size,
@@ -273,6 +278,7 @@ impl Client {
             ..
         } = record;
         let manifest = Manifest::verified(id, size, chunk_size, chunks)?;
+
         let pool = pool.or(pools.first().copied());
         let pool = pool.ok_or_else(|| RpcError::internal("the file's record lists no pool"))?;
         self.inner.need_pool(pool).await?;
@@ -309,6 +315,7 @@ fn check_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcEr
     if range.start < range.end.min(size) {
         return Ok(range.start..range.end.min(size));
     }
+
     let reason = format!(
         "cannot read bytes {} to {} of a file of {size} bytes",
         range.start,
@@ -318,10 +325,12 @@ fn check_range(range: Option<Range<u64>>, size: u64) -> Result<Range<u64>, RpcEr
         .hint("a range must start within the file; both ends are inclusive, so 0-99 is the first 100 bytes"))
 }
 
+/// Splits a byte range of a file into one slice per chunk.
 fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
     if range.is_empty() {
         return VecDeque::new();
     }
+
     let size = u64::from(manifest.chunk_size());
     let first = range.start / size;
     let last = (range.end - 1) / size;
@@ -348,6 +357,7 @@ impl Download {
             .map_or(Ok(manifest.size()), |_| content_size(manifest.size()))?;
         let range = check_range(range, size)?;
         let length = range.end - range.start;
+
         let sealed = keys.map(|keys| (keys.clone(), keys.opener(size, range.clone())));
         let waiting = cuts(
             &manifest,
@@ -355,6 +365,7 @@ impl Download {
                 .as_ref()
                 .map_or(range, |(_, opener)| opener.stored_range()),
         );
+
         Ok(Self {
             store,
             manifest,
@@ -384,7 +395,8 @@ impl Download {
         )
     }
 
-    /// Returns the size of the whole content. That of a sealed object is less than its manifest's.
+    /// Returns the size of the whole content. For a sealed object this is the plaintext size, which
+    /// is less than the size in the manifest.
     pub fn size(&self) -> u64 {
         self.size
     }
@@ -394,7 +406,8 @@ impl Download {
         self.sealed.as_ref().map(|(keys, _)| keys)
     }
 
-    /// Returns the one key that sealed the file, with which local content can be compared with the manifest.
+    /// Returns the key that sealed the file, if the file is sealed. Seal local content with this
+    /// key to compare it with the manifest.
     ///
     /// # Errors
     ///
@@ -406,7 +419,8 @@ impl Download {
         Ok(Some(keys.only(&self.key_id().await?)?))
     }
 
-    /// Reads the first stored bytes. A shorter file is padded with zeros.
+    /// Reads the id of the sealing key from the start of the stored file. Pads the id with zeros if
+    /// the file is too short.
     pub(crate) async fn key_id(&self) -> Result<[u8; ID_BYTES], ClientError> {
         let mut id = [0; ID_BYTES];
         let range = (self.manifest.size() > 0).then_some(0..ID_BYTES as u64);
@@ -416,6 +430,7 @@ impl Download {
             range,
             None,
         )?;
+
         start
             .copy_to(&mut std::io::Cursor::new(&mut id[..]), None)
             .await?;
@@ -454,6 +469,7 @@ impl Download {
                     }
                 }
             }
+
             self.failure.clone().map_or(Ok(()), Err)?;
             if !self.fetch_next().await {
                 return Ok(None);
@@ -480,6 +496,7 @@ impl Download {
         let Some((within, task)) = self.running.front_mut() else {
             return false;
         };
+
         let within = within.clone();
         let fetched = self
             .fetching
@@ -488,6 +505,7 @@ impl Download {
             .map_err(RpcError::internal)
             .flatten();
         self.running.pop_front();
+
         match fetched {
             Ok(parts) => {
                 self.start_more();
@@ -513,6 +531,7 @@ impl Download {
             what: "writing the output",
             source,
         };
+
         let mut written = 0;
         while let Some(part) = self.next().await? {
             writer.write_all(&part).await.map_err(failed)?;
@@ -521,6 +540,7 @@ impl Download {
                 progress(written);
             }
         }
+
         writer.flush().await.map_err(failed)?;
         Ok(written)
     }
@@ -531,6 +551,7 @@ impl Download {
             let Some(cut) = self.waiting.pop_front() else {
                 return;
             };
+
             let store = self.store.clone();
             let pool = self.pool;
             let chunk = Origin::chunk(&self.manifest, cut.number);
@@ -542,6 +563,7 @@ impl Download {
                     false => Box::pin(store.fetch_chunk(pool, chunk, length)).await,
                 }
             };
+
             self.running.push_back((
                 cut.within,
                 AbortOnDropHandle::new(wmall_tasks::spawn(
@@ -607,6 +629,7 @@ mod tests {
             4..10,
             "it ends where the file does"
         );
+
         for bad in [10..11, 5..5, 0..0] {
             assert_eq!(
                 check_range(Some(bad), 10).unwrap_err().code,

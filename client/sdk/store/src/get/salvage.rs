@@ -39,6 +39,7 @@ impl Client {
             source,
         };
         self.inner.refresh().await?;
+
         let mut written = 0;
         for (number, chunk) in manifest.chunks().iter().enumerate() {
             let mut pass = None;
@@ -53,6 +54,7 @@ impl Client {
                     .await?
                     .and_then(|grant| grant.pass(0));
             }
+
             let chunk = Origin::chunk(manifest, number);
             let length = manifest.chunk_length(number);
             for part in self.inner.find_chunk(chunk, length, pass).await? {
@@ -61,11 +63,14 @@ impl Client {
             }
             progress.iter().for_each(|progress| progress(written));
         }
+
         writer.flush().await.map_err(failed)
     }
 }
 
 impl ClientInner {
+    /// Searches every pool for a chunk: first on the disks that the cluster map names, then on all
+    /// disks.
     async fn find_chunk(
         &self,
         (chunk, origin): (ChunkId, Origin),
@@ -90,6 +95,7 @@ impl ClientInner {
                 }
             }
         }
+
         Err(RpcError::new(
             ErrorCode::Unavailable,
             format!("no reachable data node can supply chunk {chunk}"),
@@ -139,6 +145,7 @@ impl ClientInner {
                     .map(|parts| parts.concat()),
             );
         }
+
         wmall_tasks::blocking(move || {
             Stripe::new(scheme)
                 .ok()?
@@ -169,6 +176,7 @@ fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
             is_filling: false,
         })
     };
+
     topology
         .disks
         .keys()

@@ -80,6 +80,7 @@ impl ShardRead {
             if digests.get(slot) == Some(&UNKNOWN_DIGEST) && !self.doubted {
                 continue;
             }
+
             let mut hasher = PartHasher::default();
             parts.iter().for_each(|part| {
                 hasher.update(part);
@@ -102,10 +103,12 @@ impl ShardRead {
             .iter()
             .map(|p| p.as_ref().map(|parts| parts.concat()))
             .collect();
+
         let computing = move || {
             let stripe = Stripe::new(scheme)
                 .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
             let parts = stripe.join(pieces, length).map_err(RpcError::internal)?;
+
             let mut hasher = PartHasher::default();
             parts.iter().for_each(|part| {
                 hasher.update(part);
@@ -113,12 +116,14 @@ impl ShardRead {
             if hasher.finish() == chunk.0 {
                 return Ok(parts);
             }
+
             let reason = format!(
                 "the shards of chunk {chunk} match their committed digests, but the reconstructed chunk \
                  fails its hash check"
             );
             Err(RpcError::new(ErrorCode::Corrupt, reason))
         };
+
         wmall_tasks::blocking(computing)
             .await
             .map_err(RpcError::internal)?
@@ -150,18 +155,21 @@ impl ClientInner {
             digests,
             doubted: false,
         };
+
         let mut waiting = slots.iter();
         let mut running = JoinSet::new();
         let progress = Progress::default();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
         // Each slow read allows one additional read from another slot.
         let mut late = 0;
+
         loop {
             if gathering.had() >= scheme.needed()
                 && let Some(parts) = self.assemble(&mut gathering, &slots).await?
             {
                 return Ok(parts);
             }
+
             while gathering.had() + running.len() < scheme.needed() + late
                 && let Some(slot) = waiting.next()
             {
@@ -175,6 +183,7 @@ impl ClientInner {
             if running.is_empty() {
                 return Err(last);
             }
+
             let piece_length = scheme.piece_length(length);
             let hedge = if waiting.len() == 0 {
                 SLOT_TIMEOUT
@@ -204,6 +213,7 @@ impl ClientInner {
         if let Some(parts) = gathering.plain() {
             return Ok(Some(parts));
         }
+
         let digests = match gathering.digests.take() {
             Some(digests) => digests,
             None => self.digests(gathering.pool, gathering.chunk).await?,
@@ -214,6 +224,7 @@ impl ClientInner {
                 slot, chunk = %gathering.chunk,
                 "a shard does not match its digest; fetching another shard"
             );
+
             let from = gathering.from.get(usize::from(slot)).copied().flatten();
             if let Some(target) = slots
                 .iter()
@@ -232,6 +243,7 @@ impl ClientInner {
                 );
             }
         }
+
         let guessed = (0..digests.len()).any(|slot| {
             digests[slot] == UNKNOWN_DIGEST
                 && gathering.pieces.get(slot).is_some_and(Option::is_some)
@@ -240,7 +252,9 @@ impl ClientInner {
         if gathering.had() < gathering.scheme.needed() {
             return Ok(None);
         }
+
         match gathering.computed().await {
+            // A shard with an unknown digest may be corrupt. Drop all such shards and fetch others.
             Err(error) if error.code == ErrorCode::Corrupt && guessed && !gathering.doubted => {
                 gathering.doubted = true;
                 let digests = gathering.digests.take().unwrap_or_default();
@@ -274,6 +288,7 @@ impl ClientInner {
             Err(error) if error.code == ErrorCode::NotFound => self.read(query).await?,
             reply => reply?,
         };
+
         let QueryReply::Chunk(views) = reply else {
             return Err(unexpected());
         };
@@ -324,11 +339,13 @@ mod tests {
     fn data_shards_without_padding_are_the_chunk() {
         let chunk: Vec<u8> = (0..=200).collect();
         let (mut gathering, pieces) = gathering(&chunk);
+
         for (slot, piece) in pieces.iter().enumerate().take(4) {
             assert_eq!(gathering.plain(), None);
             gathering.pieces[slot] = Some(vec![piece.slice(..10), piece.slice(10..)]);
         }
         assert_eq!(gathering.plain().unwrap().concat(), chunk);
+
         gathering.pieces[2] = Some(vec![pieces[3].clone()]);
         assert_eq!(gathering.plain(), None, "a wrong piece");
     }
@@ -339,12 +356,14 @@ mod tests {
         let (mut gathering, pieces) = gathering(&chunk);
         let digests: Vec<PieceDigest> =
             pieces.iter().map(|p| *blake3::hash(p).as_bytes()).collect();
+
         for slot in [0, 1, 3, 5] {
             gathering.pieces[slot] = Some(vec![pieces[slot].clone()]);
         }
         gathering.pieces[2] = Some(vec![pieces[4].clone()]);
         assert_eq!(gathering.drop_wrong(&digests), [2]);
         assert_eq!(gathering.computed().await.unwrap().concat(), chunk);
+
         gathering.pieces[5] = Some(vec![pieces[4].clone()]);
         let wrong = gathering.computed().await.unwrap_err();
         assert_eq!(

@@ -18,8 +18,8 @@ use crate::map::SlotTarget;
 use crate::queues::{PUT_TIMEOUT, SmallPut};
 use crate::store::{ClientInner, unexpected};
 
-/// How long a chunk is retried, not counting time in which this process was suspended. An attempt that a slow link has
-/// prolonged counts as [`PUT_TIMEOUT`].
+/// How long a chunk is retried, not counting time in which this process was suspended. One attempt
+/// counts for at most [`PUT_TIMEOUT`], so that a slow link still allows retries.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -125,6 +125,7 @@ impl ChunkPut {
             is_only_chunk: true,
         };
         self.accept(&mut receipts, id, &digests, stored.outcome.receipts);
+
         if self.is_durable(id, &receipts) {
             return Ok(receipts.into_commit(id, bytes.len(), digests));
         }
@@ -152,6 +153,7 @@ impl ChunkPut {
         let begun = running.now();
         let mut transferring = Duration::ZERO;
         let mut refusals = Refusals::default();
+
         loop {
             let topology = self.store.map.topology();
             let Some((_, row)) = topology.row_of(self.pool, &id) else {
@@ -162,6 +164,7 @@ impl ChunkPut {
                 receipts.slots.clear();
                 refusals.clear();
             }
+
             let attempt = running.now();
             let mut had = AttemptResults {
                 receipts: &mut receipts,
@@ -180,11 +183,13 @@ impl ChunkPut {
                 Err(error) if is_retryable(error.code) => error,
                 Err(error) => return Err(error),
             };
+
             let lacking =
                 (0..row.slots.len() as u8).filter(|slot| !receipts.slots.contains_key(slot));
             if let Some(verdict) = refusals.verdict(lacking) {
                 return Err(verdict);
             }
+
             transferring += running.since(attempt).saturating_sub(PUT_TIMEOUT);
             if running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
                 let reason = match running.stopped_since(attempt) {
@@ -204,6 +209,7 @@ impl ChunkPut {
                 return Err(RpcError::new(ErrorCode::TooFewReceipts, reason)
                     .hint("`wmall status` shows which data nodes are unresponsive"));
             }
+
             tokio::time::sleep(PAUSE).await;
             // The cluster map may have changed, and the leader may have detected unresponsive nodes.
             Box::pin(self.store.refresh_for_retry()).await;
@@ -218,6 +224,7 @@ impl ChunkPut {
         let Some(scheme) = scheme.filter(|s| s.is_striped()) else {
             return Ok(Default::default());
         };
+
         let stripe = Stripe::new(scheme)
             .map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
         let cut = stripe
@@ -226,8 +233,8 @@ impl ChunkPut {
         Ok(cut.into_iter().unzip())
     }
 
-    /// Makes one attempt: sends the chunk to the best slot without a receipt, which relays it to the others
-    /// without one.
+    /// Makes one attempt to fill the slots that have no receipt. Sends the chunk to the best of
+    /// these slots, which relays it to the rest.
     async fn attempt(
         &self,
         topology: &Topology,
@@ -245,6 +252,7 @@ impl ChunkPut {
         let Some(primary) = slots.first().cloned() else {
             return Ok(());
         };
+
         // If the responsive slots are too few, include the unresponsive ones.
         let answer = slots.iter().filter(|s| !s.silent).map(|s| s.slot);
         let few = !self.enough(
@@ -254,6 +262,7 @@ impl ChunkPut {
         );
         let wanted = |s: &&SlotTarget| few || self.ack == Ack::All || !s.silent;
         let relay = slots[1..].iter().filter(wanted).map(|s| s.slot).collect();
+
         let request = PutRequest {
             upload: self.upload,
             pool: self.pool,
@@ -265,6 +274,7 @@ impl ChunkPut {
             ack: self.ack,
             shard: None,
         };
+
         let begun = self.store.running.now();
         let sent = self.send(&primary, request, bytes).await;
         refusals.hear(primary.slot, sent.as_ref().err());

@@ -1,8 +1,9 @@
 //! Avoids sending a chunk that the cluster already stores.
 //!
-//! A committed chunk is claimed in the commit, without receipts. A chunk that an interrupted upload left on the
-//! data nodes is unknown to the metadata, so each of its slots is asked for a new receipt. While read grants
-//! are enforced, that is also the only way for a user who may not read every bucket.
+//! A committed chunk is claimed in the commit, without receipts. A chunk that an interrupted upload
+//! left on the data nodes is unknown to the metadata, so each of its slots is asked for a new
+//! receipt. While read grants are enforced, a user who may not read every bucket has to ask the
+//! slots for committed chunks too.
 
 use std::time::Duration;
 
@@ -46,6 +47,7 @@ impl ChunkPut {
                 .await;
             slots.retain(|slot| !slot.silent);
         }
+
         let row_version = receipts.row_version;
         let length = bytes.len() as u32;
         let claim = |slot: &SlotTarget| {
@@ -71,6 +73,7 @@ impl ChunkPut {
             let piece = shards.get(usize::from(slot.slot)).unwrap_or(&bytes);
             self.claim_piece(slot.clone(), request, piece)
         };
+
         // Most chunks are new, so ask only the primary first.
         if let Some((primary, others)) = slots.split_first() {
             self.accept(&mut receipts, id, &digests, claim(primary).await);
@@ -104,8 +107,8 @@ impl ChunkPut {
         )
     }
 
-    /// Returns the slot's receipt if it stores the piece. Any error counts as "not stored", including that of an
-    /// older release which does not know the call.
+    /// Returns the slot's receipt if the slot stores the piece. Any error counts as "not stored",
+    /// including the error from an older release that does not know the call.
     async fn claim_piece(
         &self,
         slot: SlotTarget,
@@ -115,7 +118,9 @@ impl ChunkPut {
         let endpoint = &self.store.endpoint;
         let plain = DataRequest::ClaimPiece(request.clone()).into();
         let mut response = endpoint.call(&slot.target, &plain, CLAIM_TIMEOUT).await;
-        // A node that enforces read grants demands a proof only for a piece that it has, so new chunks cost none.
+
+        // A node that enforces read grants demands a proof of possession, but only for a piece that
+        // it stores. No proof is therefore computed for a new chunk.
         if response
             .as_ref()
             .is_err_and(|error| error.code == ErrorCode::Denied)
@@ -129,6 +134,7 @@ impl ChunkPut {
                 )
                 .await;
         }
+
         match response {
             Ok(Response::Put(outcome)) => outcome.receipts,
             Err(error) if error.code.is_transient() => {

@@ -141,11 +141,13 @@ impl Client {
             source,
         };
         let start = reader.stream_position().await.map_err(failed)?;
+
         self.inner.need_map_and_time().await?;
         let upload = self.new_upload();
         if let Put::Done(summary, _) = self.put_once(reader, options, upload, true).await? {
             return Ok(summary);
         }
+
         reader
             .seek(std::io::SeekFrom::Start(start))
             .await
@@ -155,6 +157,8 @@ impl Client {
         self.put_all(reader, options, upload).await
     }
 
+    /// Makes one pass over the input: seals it if the bucket is sealed, uploads the chunks and
+    /// commits the file.
     async fn put_once<R: AsyncRead + Unpin>(
         &self,
         reader: &mut R,
@@ -171,12 +175,14 @@ impl Client {
             (Some(place), None) if options.scheme.is_none() => place.pool,
             (_, name) => self.inner.pool(name.as_ref(), options.scheme).await?.id,
         };
+
         let mut upload = Upload::new(self.inner.clone(), (id, pool), options, claims);
         let mut chunker = Chunker::new(chunk_size);
         let failed = |source| ClientError::Local {
             what: "reading the input",
             source,
         };
+
         if let Some(keys) = place.map(|place| place.keys()).transpose()?.flatten() {
             let mut sealer = keys.sealer()?;
             let mut buffer = Vec::with_capacity(SEGMENT);
@@ -187,6 +193,7 @@ impl Client {
                 buffer.clear();
                 buffer.reserve_exact(next);
             }
+
             upload.keys = Some(keys);
             upload.content_size = Some(sealer.content_size());
             upload.append(&mut chunker, sealer.finish()?).await?;
@@ -197,6 +204,7 @@ impl Client {
                 }
             }
         }
+
         let (last, size) = chunker.finish();
         if let Some(chunk) = last {
             upload.send_last(chunk).await?;

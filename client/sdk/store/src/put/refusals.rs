@@ -29,10 +29,12 @@ impl Refusals {
         for slot in slots {
             words.push(self.0.get(&slot)?);
         }
+
         let first = *words.first()?;
         if words.iter().all(|w| w.code == first.code) {
             return Some(first.clone());
         }
+
         let reasons: Vec<String> = words.iter().map(ToString::to_string).collect();
         Some(
             RpcError::new(ErrorCode::TooFewReceipts, reasons.join("; "))
@@ -71,12 +73,14 @@ mod tests {
             None,
             "all slots have promised, and zones are too few"
         );
+
         refusals.hear(0, Some(&denied));
         assert_eq!(
             verdict(&refusals, &[0, 1, 2]),
             None,
             "one node's clock is no reason to give up"
         );
+
         refusals.hear(1, Some(&denied));
         refusals.hear(2, Some(&late));
         assert_eq!(verdict(&refusals, &[0, 1, 2]), None);
@@ -85,6 +89,7 @@ mod tests {
             Some(ErrorCode::Denied),
             "the third one has promised"
         );
+
         refusals.hear(2, Some(&full));
         assert_eq!(
             verdict(&refusals, &[0, 1, 2]),
@@ -92,8 +97,10 @@ mod tests {
             "for various reasons"
         );
         assert_eq!(verdict(&refusals, &[2]), Some(ErrorCode::DiskFull));
+
         refusals.hear(1, None);
         assert_eq!(verdict(&refusals, &[0, 1]), None, "it thinks otherwise now");
+
         refusals.clear();
         assert_eq!(verdict(&refusals, &[0]), None);
     }

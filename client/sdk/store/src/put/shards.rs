@@ -138,7 +138,8 @@ impl ChunkPut {
         Ok(slots)
     }
 
-    /// Looks for an error between encoding and hashing, because no data node can check a single shard.
+    /// Checks the shards' parity to detect corruption between encoding and hashing. A data node
+    /// cannot detect such corruption from its single shard.
     fn check_parity(&self, topology: &Topology, shards: &[Bytes]) -> Result<(), NotSent> {
         let table = topology.pools.get(&self.pool).ok_or(NotSent::Unsuitable)?;
         let stripe = Stripe::new(table.pool.scheme).map_err(|_| NotSent::Unsuitable)?;

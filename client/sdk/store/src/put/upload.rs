@@ -43,6 +43,7 @@ pub(super) struct Upload {
     claimed: u64,
     /// Set when a part was rejected because a claimed chunk has to be sent after all.
     needed: bool,
+    /// Limits the bytes in flight, with one permit per byte.
     room: Arc<Semaphore>,
     running: JoinSet<Result<Durable, RpcError>>,
     /// Durable chunks that are not committed yet, by chunk number.
@@ -111,7 +112,7 @@ impl Upload {
         }
     }
 
-    /// Lowers the limit on the bytes in flight. It must hold at least one chunk.
+    /// Lowers the limit on the bytes in flight. `bytes` must be at least the chunk size.
     pub(super) fn with_window(self, bytes: usize) -> Self {
         Self {
             room: Arc::new(Semaphore::new(bytes)),
@@ -143,9 +144,11 @@ impl Upload {
                 Err(_) => self.join_one().await?,
             }
         };
+
         let number = self.ids.len();
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
+
         let claim = self.claims && bytes.len() >= MIN_DEDUP_BYTES;
         let put = self.chunk_put();
         let putting = async move {
@@ -161,6 +164,7 @@ impl Upload {
             })
         };
         self.running.spawn_boxed(inherit(putting).in_current_span());
+
         // Collect finished chunks, which may complete a part.
         while let Some(joined) = self.running.try_join_next() {
             self.record(joined)?;
@@ -182,6 +186,7 @@ impl Upload {
             let (now, rest) = bytes.split_at(room.remaining_mut().min(bytes.len()));
             room.put_slice(now);
             bytes = rest;
+
             if let Some(chunk) = chunker.take_full() {
                 self.send(chunk).await?;
             }
@@ -194,6 +199,7 @@ impl Upload {
         if !self.ids.is_empty() || bytes.len() > MAX_PIECE_BYTES {
             return self.send(bytes).await;
         }
+
         let id = ChunkId::of(&bytes);
         self.ids.push(id);
         let commit = self.chunk_put().run_small(id, bytes).await;
@@ -242,6 +248,7 @@ impl Upload {
             commit,
             claimed,
         } = joined.map_err(RpcError::internal)??;
+
         self.bytes_done += u64::from(commit.length);
         self.claimed += u64::from(claimed);
         if let Some(progress) = &self.progress {
@@ -259,17 +266,20 @@ impl Upload {
             if !numbers.clone().all(|n| self.done.contains_key(&n)) {
                 return Ok(());
             }
+
             let ids = self.ids[numbers.clone()].to_vec();
             let mut chunks: Vec<ChunkCommit> =
                 numbers.filter_map(|n| self.done.remove(&n)).collect();
             chunks.push(self.put_block(Block::Part(ids).encode()).await?);
             let part = self.committed_parts;
             self.committed_parts += 1;
+
             // An earlier part was rejected, so the final commit would fail. Committing more parts is
             // pointless.
             if self.needed {
                 continue;
             }
+
             let upload = self.id;
             let pool = self.pool;
             let ack = self.ack;
@@ -290,6 +300,7 @@ impl Upload {
         Ok(())
     }
 
+    /// Waits for all chunks to become durable, and commits the file.
     pub(super) async fn finish(
         mut self,
         size: u64,
@@ -297,6 +308,7 @@ impl Upload {
         options: &PutOptions,
     ) -> Result<Put, ClientError> {
         let manifest = Manifest::new(size, chunk_size, self.ids.clone())?;
+
         // All chunk ids are known, so upload the manifest's root block concurrently with the last chunks.
         let mut root = JoinSet::new();
         let chunks = self.ids.chunks(MAX_CHUNKS_PER_COMMIT);
@@ -308,19 +320,23 @@ impl Upload {
         if let Some(block) = manifest.root_block(parts) {
             root.spawn_boxed(self.put_block(block).in_current_span());
         }
+
         self.flush().await?;
         self.commit_full_parts().await?;
         if self.needed {
             return Ok(Put::NeedChunks);
         }
+
         let mut chunks: Vec<ChunkCommit> = std::mem::take(&mut self.done).into_values().collect();
         if let Some(stored) = root.join_next().await {
             chunks.push(stored.map_err(RpcError::internal)??);
         }
+
         if let Some(check) = &options.before_commit {
             check(manifest.id(), self.content_size.unwrap_or(size))?;
         }
         self.complete_attributes(options, manifest.id())?;
+
         let commit = CommitRequest::File {
             upload: self.id,
             pool: self.pool,
@@ -343,6 +359,7 @@ impl Upload {
         let Some((outcome, version)) = outcome else {
             return Ok(Put::NeedChunks);
         };
+
         Ok(Put::Done(
             PutSummary {
                 id: manifest.id(),
@@ -356,17 +373,20 @@ impl Upload {
         ))
     }
 
-    /// Adds what depends on the file's id: the default ETag, and the binding of a sealed object.
+    /// Adds the attributes that depend on the file's id: the default ETag, and the binding of a
+    /// sealed object. Encrypts the attributes if the bucket is sealed.
     fn complete_attributes(&mut self, options: &PutOptions, file: FileId) -> Result<(), RpcError> {
         if self.keys.as_ref().is_some_and(SealKeys::binds) {
             self.annotation
                 .get_or_insert((Purpose::Object, Attributes::default()));
         }
+
         let (Some((purpose, attributes)), Some((bucket, name))) =
             (&mut self.annotation, &options.object)
         else {
             return Ok(());
         };
+
         if attributes.etag.is_empty() {
             attributes.etag = Attributes::default_etag(file);
         }
@@ -413,6 +433,7 @@ impl Upload {
             },
             _ => MetadataRequest::Commit { request, commit },
         };
+
         match self.store.command(request).await {
             Ok(Response::Committed(outcome)) => Ok(Some((outcome, VersionOutcome::default()))),
             Ok(Response::Version(Some(outcome), version)) => Ok(Some((outcome, version))),

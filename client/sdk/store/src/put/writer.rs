@@ -1,4 +1,5 @@
-//! Writes an object whose attributes are known only at its end, from bytes and from stored files.
+//! Writes an object incrementally, from bytes and from stored files. Its attributes are supplied
+//! last, at commit.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::seal::Sealer;
 use crate::store::needs_versions;
 use crate::{Client, ClientError};
 
-/// Maximum bytes of chunks in flight. It is the largest chunk size.
+/// Maximum bytes of chunks in flight. Equals the largest chunk size, so that any chunk fits.
 const WINDOW_BYTES: usize = 16 << 20;
 
 /// An upload that the caller feeds. Nothing is visible before [`ObjectWriter::finish`].
@@ -66,11 +67,13 @@ impl Client {
                     .id
             }
         };
+
         self.checked_writer(pool, options, expected)
     }
 
-    /// Starts writing a stored file to one of its pools again; finish with `Purpose::Repair`. A user
-    /// names an `object` that it may write.
+    /// Starts rewriting a stored file to one of its pools. Finish with `Purpose::Repair`. A caller
+    /// in the user role must name an `object` that it may write.
+    ///
     /// Internal and unstable.
     #[doc(hidden)]
     pub async fn repair_writer(
@@ -91,6 +94,8 @@ impl Client {
         self.checked_writer(pool, options, Some(file))
     }
 
+    /// Creates a writer that never encrypts, and that refuses to commit a file whose id differs
+    /// from `expected`.
     fn checked_writer(
         &self,
         pool: PoolId,
@@ -106,6 +111,7 @@ impl Client {
             .into()),
             _ => own_check.as_ref().map_or(Ok(()), |check| check(id, size)),
         }));
+
         self.writer_at(Place { pool, sealed: None }, options)
     }
 
@@ -116,6 +122,7 @@ impl Client {
                 .unwrap_or(wmall_proto::chunk::DEFAULT_CHUNK_SIZE),
         )?;
         let sealer = place.keys()?.map(|keys| keys.sealer()).transpose()?;
+
         let upload = Upload::new(
             self.inner.clone(),
             (self.new_upload(), place.pool),
@@ -123,6 +130,7 @@ impl Client {
             false,
         )
         .with_window(WINDOW_BYTES);
+
         Ok(ObjectWriter {
             client: self.clone(),
             upload,
@@ -238,6 +246,7 @@ impl ObjectWriter {
         } else if !properties.tags.is_empty() || properties.lock != ObjectLock::default() {
             return Err(needs_versions().into());
         }
+
         self.upload.annotation = Some((purpose, attributes));
         self.end().await
     }
@@ -259,9 +268,11 @@ impl ObjectWriter {
             self.upload.content_size = Some(self.size);
             self.size = crate::seal::sealed_size(self.size);
         }
+
         if let (Some(chunk), _) = self.chunker.finish() {
             self.upload.send_last(chunk).await?;
         }
+
         self.upload.keys = self.place.keys()?;
         match self
             .upload

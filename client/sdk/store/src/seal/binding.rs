@@ -9,10 +9,11 @@ use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
 
 use super::keys::{ID_BYTES, Key, SealKeys};
 
-/// Not a valid name in HTTP, so no gateway sends or accepts it.
+/// Name of the header that holds the binding. It is not a valid HTTP header name, so no gateway
+/// sends or accepts it.
 const HEADER: &str = "wmall binding";
 
-/// An object, or a part of a multipart upload.
+/// The object, or the part of a multipart upload, that a binding authenticates.
 #[derive(Clone, Copy)]
 pub(crate) struct Subject<'a> {
     pub(crate) bucket: &'a BucketName,
@@ -40,7 +41,9 @@ impl Subject<'_> {
 }
 
 impl SealKeys {
-    /// Encrypts the ETag and the headers' values. An MD5 or a checksum would let anyone confirm a guess of the content.
+    /// Encrypts the ETag and the header values, because a plaintext MD5 or checksum would let
+    /// anyone confirm a guess of the content. Adds a binding to `subject` if the current key
+    /// requires one.
     pub(crate) fn seal_attributes(
         &self,
         mut attributes: Attributes,
@@ -51,6 +54,7 @@ impl SealKeys {
         for (_, value) in &mut attributes.headers {
             *value = self.seal(value)?;
         }
+
         if let Some(subject) = subject.filter(|_| self.binds()) {
             let mac = subject.mac(self.current()?, &attributes);
             attributes
@@ -60,7 +64,8 @@ impl SealKeys {
         Ok(attributes)
     }
 
-    /// Undoes [`Self::seal_attributes`]. Only a valid binding keeps its header, which then holds the id of its key.
+    /// Undoes [`Self::seal_attributes`]. If the binding is valid, its header is returned with the
+    /// id of the binding's key as the value. Otherwise the header is removed.
     pub(crate) fn open_attributes(
         &self,
         mut attributes: Attributes,
@@ -74,6 +79,7 @@ impl SealKeys {
             let key = self.find(sealed.get(..ID_BYTES)?).ok()?;
             (subject.mac(key, &attributes) == self.open(&sealed).ok()?[..]).then_some(key.id)
         });
+
         let etag = BASE64_NOPAD.decode(attributes.etag.as_bytes());
         let etag = etag.map_err(|_| {
             RpcError::new(
@@ -85,6 +91,7 @@ impl SealKeys {
         for (_, value) in &mut attributes.headers {
             *value = self.open(value)?.into();
         }
+
         attributes
             .headers
             .extend(bound_by.map(|id| (HEADER.into(), id.into())));
@@ -93,7 +100,8 @@ impl SealKeys {
 
     /// Returns the keys that may decrypt an object or a part, given the attributes that this client read for it.
     pub fn for_object(self, attributes: Option<&Attributes>) -> Self {
-        // A removed reader knows earlier keys, so a binding vouches only for content under its own key.
+        // A removed reader still knows earlier keys, so a binding authenticates only content that
+        // was sealed with the same key as the binding.
         let bound = attributes.and_then(|attributes| self.only(attributes.header(HEADER)?).ok());
         bound.unwrap_or_else(|| self.without_binding())
     }
@@ -126,6 +134,7 @@ mod tests {
                 .open(&content)
                 .is_ok()
         };
+
         assert!(opens(&stored, own));
         assert!(!opens(
             &stored,
@@ -148,6 +157,7 @@ mod tests {
                 ..own
             }
         ));
+
         for headers in [vec![], vec![(HEADER.into(), vec![]); 2]] {
             assert!(!opens(
                 &Attributes {
@@ -168,6 +178,7 @@ mod tests {
                 .open(&content)
                 .is_ok()
         };
+
         assert!(opens(&[bound_twin(&SECRET), SECRET]));
         assert!(!opens(&[bound_twin(&SECRET), SECRET, strict_mark(&SECRET)]));
     }

@@ -1,8 +1,10 @@
 //! Encrypts content deterministically, in segments that can be read alone.
 //!
-//! A segment is a key id, and AES-256-GCM-SIV of its part of the content, with its number as the nonce. That cipher
-//! tolerates repeated nonces: it reveals only that two segments with the same number are equal, which deduplication
-//! needs. The last segment is always short, so a file that is cut at a segment's end has an invalid size.
+//! A segment consists of a key id and the AES-256-GCM-SIV ciphertext of one part of the content.
+//! The nonce is the segment's number. The cipher tolerates repeated nonces: it reveals only whether
+//! two segments with the same number are equal, which deduplication needs. The last segment is
+//! always shorter than a full one, so a file that is truncated at a segment boundary has an invalid
+//! size.
 
 use std::io::{self, Read};
 use std::ops::Range;
@@ -15,11 +17,12 @@ use super::keys::{ID_BYTES, Key, KeyId, SealKeys, UNDECRYPTABLE};
 
 /// Stored size of every segment but the last, in bytes. It divides the usual chunk sizes.
 pub const SEGMENT: usize = 64 << 10;
+/// Bytes that sealing adds to each segment: the key id and the authentication tag.
 const OVERHEAD: usize = ID_BYTES + 16;
 /// Bytes of content in a full segment.
 const PAYLOAD: usize = SEGMENT - OVERHEAD;
 
-/// Returns the stored size of content of this size.
+/// Returns the stored size of a sealed file with `content` bytes of plaintext.
 pub fn sealed_size(content: u64) -> u64 {
     content.saturating_add((content / PAYLOAD as u64 + 1) * OVERHEAD as u64)
 }
@@ -113,6 +116,7 @@ impl SealKeys {
     pub fn opener(&self, size: u64, range: Range<u64>) -> Opener {
         let first = range.start / PAYLOAD as u64;
         let stored = sealed_size(size);
+
         // Reading to the end includes the last segment even if it is empty, so that the size is authenticated.
         let end = if range.end < size {
             range.end.div_ceil(PAYLOAD as u64) * SEGMENT as u64
@@ -120,6 +124,7 @@ impl SealKeys {
             stored
         };
         let stored = first * SEGMENT as u64..end.min(stored);
+
         Opener {
             keys: self.clone(),
             cipher: None,
@@ -136,8 +141,9 @@ pub struct Sealer {
     cipher: LessSafeKey,
     /// Number of the segment that is being filled.
     number: u64,
-    /// Segments that have been returned, up to `sealed`, and then the segment that is being filled.
+    /// Encrypted segments, followed by the segment that is being filled.
     buffer: Vec<u8>,
+    /// Length in bytes of the encrypted segments at the start of `buffer`.
     sealed: usize,
 }
 
@@ -166,6 +172,7 @@ impl Sealer {
             if self.buffer.len() == self.sealed {
                 self.buffer.extend_from_slice(&self.id);
             }
+
             let room = ID_BYTES + PAYLOAD - (self.buffer.len() - self.sealed);
             let Some((now, rest)) = content.split_at_checked(room) else {
                 break;
@@ -174,6 +181,7 @@ impl Sealer {
             self.seal_segment()?;
             content = rest;
         }
+
         self.buffer.extend_from_slice(content);
         Ok(&self.buffer[..self.sealed])
     }
@@ -195,14 +203,16 @@ impl Sealer {
             .seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
         self.buffer
             .extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
+
         self.number += 1;
         self.sealed = self.buffer.len();
         Ok(())
     }
 }
 
+/// A reader that encrypts the bytes of another reader.
 struct Sealing<R> {
-    /// `None` after its end.
+    /// The plaintext source, or `None` once it is exhausted.
     content: Option<R>,
     sealer: Sealer,
     input: Vec<u8>,
@@ -216,6 +226,7 @@ impl<R: Read> Read for Sealing<R> {
             let Some(content) = &mut self.content else {
                 return Ok(0);
             };
+
             self.input.resize(PAYLOAD, 0);
             let sealed = match content.read(&mut self.input)? {
                 0 => {
@@ -226,6 +237,7 @@ impl<R: Read> Read for Sealing<R> {
             };
             self.ready = 0..sealed.map_err(io::Error::other)?.len();
         }
+
         let read = (&self.sealer.buffer[self.ready.clone()]).read(into)?;
         self.ready.start += read;
         Ok(read)
@@ -237,7 +249,7 @@ pub struct Opener {
     keys: SealKeys,
     cipher: Option<(KeyId, LessSafeKey)>,
     range: Range<u64>,
-    /// The stored bytes that have not been decrypted. They start at a segment.
+    /// The range of stored bytes that remains to be decrypted. It starts at a segment boundary.
     stored: Range<u64>,
     segment: Vec<u8>,
 }
@@ -261,6 +273,7 @@ impl Opener {
                 self.segment.extend_from_slice(stored);
                 break;
             };
+
             content.reserve(length + rest.len() / SEGMENT * SEGMENT);
             if self.segment.is_empty() {
                 self.open_segment(now, &mut content)?;
@@ -286,6 +299,7 @@ impl Opener {
                 .find(id)
                 .and_then(|Key { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
         };
+
         let number = self.stored.start / SEGMENT as u64;
         let start = content.len();
         content.extend_from_slice(sealed);
@@ -295,6 +309,7 @@ impl Opener {
             &mut content[start..],
         );
         let length = opened.map_err(|_| damaged())?.len() as u64;
+
         let within = |offset: u64| {
             start + offset.saturating_sub(number * PAYLOAD as u64).min(length) as usize
         };
@@ -329,6 +344,7 @@ mod tests {
                 (sealed_size(size as u64), content_size(stored.len() as u64)),
                 (stored.len() as u64, Ok(size as u64))
             );
+
             let edges = [0, 1, PAYLOAD - 1, PAYLOAD, PAYLOAD + 1, 2 * PAYLOAD, size];
             let ranges = edges.iter().flat_map(|start| edges.map(|end| *start..end));
             for (range, piece) in ranges
@@ -367,6 +383,7 @@ mod tests {
             stored.len() - 1,
         ]
         .map(|end| stored[..end].to_vec());
+
         for bad in cuts.iter().chain([&swapped, &flipped]) {
             assert_eq!(keys.open(bad).unwrap_err().code, ErrorCode::Corrupt);
         }

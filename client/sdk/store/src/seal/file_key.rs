@@ -12,7 +12,7 @@ use super::reader::{ReaderId, ReaderKey, decrypt};
 
 type Unwrapped = Option<Result<format::FileKey, DecryptError>>;
 
-/// An identity whose behaviour is a closure.
+/// An age identity that unwraps each stanza by calling a closure.
 struct Unwrap<F>(F);
 
 impl<F: Fn(&Stanza) -> Unwrapped> Identity for Unwrap<F> {
@@ -30,7 +30,7 @@ fn each_stanza(file: &[u8], visit: impl Fn(&Stanza)) {
     let _ = Decryptor::new_buffered(file).map(|file| file.decrypt([&visitor as _].into_iter()));
 }
 
-/// A recipient that adds no stanza, and only learns the key.
+/// An age recipient that records the file key and adds no stanza.
 #[derive(Default)]
 struct Capture(Cell<[u8; 16]>);
 

@@ -7,7 +7,8 @@ const KEY_BYTES: usize = 32;
 /// Bytes that encryption adds: the encapsulated key and a tag.
 pub(crate) const OVERHEAD: usize = KEY_BYTES + 16;
 
-/// Returns `None` if the key is invalid. The message opens only with the same `info`.
+/// Encrypts `message` to the public `key`. Returns `None` if the key is invalid. Decryption
+/// requires the same `info`.
 pub(crate) fn seal(key: [u8; 32], info: &[u8], message: &[u8]) -> Option<Vec<u8>> {
     let (key, ciphertext) = SUITE
         .seal(info, &[], message, &HpkePublicKey(key.into()))

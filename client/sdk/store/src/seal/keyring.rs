@@ -22,7 +22,7 @@ pub struct Keyring {
     pub readers: Vec<ReaderId>,
     /// The ed25519 key that signed the keyring.
     pub signer: PublicKey,
-    /// An age file.
+    /// The secrets, encrypted to `readers` as an age file.
     secrets: Vec<u8>,
 }
 
@@ -46,6 +46,7 @@ impl Keyring {
             signer: signer.public(),
             secrets,
         };
+
         let signature = signer.signer().sign(&keyring.signed());
         Ok([MAGIC, &encode(&(keyring, signature))].concat())
     }
@@ -61,7 +62,7 @@ impl Keyring {
         blake3::derive_key("wmall 2026 keyring v1", &encode(self))
     }
 
-    /// Returns the secrets, or `None` if `key` is not that of a reader.
+    /// Decrypts the secrets. Returns `None` if `key` does not belong to one of the readers.
     pub fn open<T: Decode<()>>(&self, key: &ReaderKey) -> Option<T> {
         decode(&key.decrypt(&self.secrets)?).ok()
     }
@@ -81,12 +82,14 @@ mod tests {
             &KeyFile::of_seed([1; 32]),
         )
         .unwrap();
+
         let keyring = Keyring::read(&bytes, "a").unwrap();
         assert_eq!(
             [&reader, &ReaderKey::generate()].map(|key| keyring.open(key)),
             [Some(7u8), None]
         );
         assert_eq!(Keyring::read(&bytes, "b"), None);
+
         for at in 0..bytes.len() {
             let mut altered = bytes.clone();
             altered[at] ^= 1;

@@ -1,25 +1,28 @@
 //! The keys of sealed content, and which of them may decrypt an object that has no binding.
 //!
-//! Release 0.2.0 seals with a keyring's last secret, and writes no binding. Each secret is therefore preceded by a
-//! *bound twin*, with which later releases seal. Content under a twin must have a binding, so removing a binding does
-//! not make an object look like one of 0.2.0.
+//! Release 0.2.0 seals with a keyring's last secret, and writes no binding. Each secret is
+//! therefore preceded by a *bound twin*: a secret derived from it, with which later releases seal.
+//! Content sealed with a twin must have a binding, so stripping the binding cannot make an object
+//! look as if 0.2.0 had written it.
 
 use std::sync::Arc;
 
 use wmall_proto::marks::Mark;
 use wmall_proto::{ErrorCode, RpcError};
 
-/// Start of the reason of every error in decrypting.
+/// Prefix of the reason in every decryption error.
 pub(crate) const UNDECRYPTABLE: Mark = Mark::UNDECRYPTABLE;
 pub(crate) const ID_BYTES: usize = 8;
 
 pub(super) type KeyId = [u8; ID_BYTES];
 
+/// Derives the bound twin of `secret`, a key whose content must have a binding.
 pub(crate) fn bound_twin(secret: &[u8; 32]) -> [u8; 32] {
     blake3::derive_key("wmall 2026 bound key v1", secret)
 }
 
-/// Returns the entry that, after `secret` in a keyring, makes every key require a binding.
+/// Derives the marker of a strict keyring. If it follows `secret` in a keyring, every key requires
+/// a binding.
 pub(crate) fn strict_mark(secret: &[u8; 32]) -> [u8; 32] {
     blake3::derive_key("wmall 2026 strict keyring v1", secret)
 }
@@ -46,6 +49,7 @@ impl SealKeys {
         let is_strict = secrets
             .windows(2)
             .any(|pair| pair[1] == strict_mark(&pair[0]));
+
         let mut keys = Vec::from_iter(secrets.iter().map(|secret| {
             let hash = blake3::derive_key("wmall 2026 seal key id v1", secret);
             Key {
@@ -54,10 +58,13 @@ impl SealKeys {
                 needs_binding: is_strict,
             }
         }));
+
+        // Move each bound twin after its secret, so that the newest twin becomes the current key.
         for at in (1..secrets.len()).filter(|at| secrets[at - 1] == bound_twin(&secrets[*at])) {
             keys.swap(at - 1, at);
             keys[at].needs_binding = true;
         }
+
         Self {
             keys: keys.into(),
             lacks_binding: false,
@@ -102,6 +109,7 @@ impl SealKeys {
             RpcError::new(ErrorCode::Denied, format!("{UNDECRYPTABLE} with any key that this client has"))
                 .hint("check the keyring with `wmall seal show`; `wmall get CID` downloads the stored bytes")
         })?;
+
         if key.needs_binding && self.lacks_binding {
             let reason = format!(
                 "{UNDECRYPTABLE}: nothing shows that a reader stored it under this name, so it may be swapped or spliced"

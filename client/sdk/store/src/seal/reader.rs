@@ -76,6 +76,7 @@ impl ReaderId {
         let recipients: Option<Vec<Recipient>> = readers.iter().map(parse).collect();
         let recipients =
             recipients.ok_or_else(|| RpcError::internal("a reader's key is invalid"))?;
+
         let encryptor = age::Encryptor::with_recipients(
             recipients
                 .iter()
@@ -123,12 +124,13 @@ impl ReaderKey {
         Self(blake3::derive_key("wmall 2026 reader key v1", &key.seed()))
     }
 
-    /// Returns the key that opens what is sealed to a shop's address key.
+    /// Returns the key that decrypts messages sealed to a shop's address key.
     pub fn of_shop(secret: &wmall_chain_base::AddressSecret) -> Self {
         Self(secret.bytes())
     }
 
-    /// Converts a validator's ed25519 key, so that its public key is enough to encrypt to it.
+    /// Derives a reader key from a validator's ed25519 key. Anyone who knows the validator's public
+    /// key can encrypt to this reader.
     pub fn of_validator(key: &KeyFile) -> Self {
         let hash = digest(&SHA512, &key.seed());
         Self(std::array::from_fn(|at| hash.as_ref()[at]))
@@ -207,6 +209,7 @@ mod tests {
             one.id().to_string().parse().unwrap(),
             ReaderId::of_validator(&validator.public()).unwrap(),
         ];
+
         let file = ReaderId::encrypt(&readers, b"secret").unwrap();
         assert!(
             [&one, &other]
@@ -215,10 +218,12 @@ mod tests {
         );
         assert_eq!(ReaderKey::of_account(&validator).decrypt(&file), None);
         assert_eq!(one.decrypt(&file[..file.len() - 1]), None);
+
         assert!(
             ReaderId::new([0; 32]).is_none()
                 && ReaderId::encrypt(&[ReaderId([0; 32])], b"").is_err()
         );
+
         let edited = format!("\u{feff}\r\n{}  \r\n", one.to_text().replace('\n', "\r\n"));
         assert_eq!(ReaderKey::parse(&edited).unwrap().id(), one.id());
         assert!(ReaderKey::parse(&(one.to_text() + &other.to_text())).is_none());
