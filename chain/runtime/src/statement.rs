@@ -72,6 +72,7 @@ pub struct Statement {
     changes: Vec<Change>,
     /// Scheduled transfers to the account that are not yet due, in execution order.
     waiting: BTreeMap<(Time, usize), (TransactionId, u64)>,
+    /// Number of transfers scheduled so far. It orders the transfers that are due at the same time.
     scheduled: usize,
 }
 
@@ -100,6 +101,7 @@ impl Statement {
         (code, fee): (u16, u64),
     ) -> Result<(), BadStatement> {
         self.credit_due_transfers(time)?;
+
         let unsigned = &transaction.unsigned;
         let by = transaction.unsigned.id();
         if code == 0 && unsigned.body.module == Assets::NUMBER {
@@ -107,6 +109,7 @@ impl Statement {
                 decode::<Act>(&unsigned.body.payload).map_err(|_| BadStatement::Balance(by))?;
             self.add_act((by, time), unsigned.sender, act)?;
         }
+
         let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
         if fee > 0 && self.is_own(&payer) && self.fees == self.holding.asset {
             self.change((by, time), fee_pot(), |has| has.checked_sub(fee))?;
@@ -123,6 +126,7 @@ impl Statement {
             .iter()
             .filter_map(|served| served.receipt.scheduled_by())
             .collect();
+
         for Served {
             time,
             transaction,
@@ -145,8 +149,9 @@ impl Statement {
                         .ledger_events()
                         .try_for_each(|event| self.add_event((by, time), event))?;
 
-                    // The hash chain names the transaction that scheduled a shared action, but another account may have
-                    // sent that transaction, and this one cannot look it up.
+                    // Report a shared action under its own id. The hash chain names the transaction
+                    // that scheduled it, but another account may have sent that transaction, and
+                    // this account could not look it up.
                     if crate::framework::access::is_shared(&receipt) {
                         self.changes
                             .iter_mut()
@@ -176,6 +181,7 @@ impl Statement {
             LedgerEvent::Fee { asset, from, units } => (asset, Some(from), Some(fee_pot()), units),
             _ => return Ok(()),
         };
+
         if let Some(from) = from.filter(|from| asset == self.holding.asset && self.is_own(from)) {
             self.change(at, to.unwrap_or(from), |has| has.checked_sub(units))?;
         }
@@ -257,6 +263,7 @@ impl Statement {
     ) -> Result<(), BadStatement> {
         let before = self.holding.balance;
         let balance = balance(before).ok_or(BadStatement::Balance(by))?;
+
         self.holding.changed(balance, Some(&by), &other);
         self.changes.push(Change {
             by,

@@ -36,7 +36,8 @@ const POINTS: AssetId = AssetId(0);
 const NOW: u64 = 1_000_000;
 
 fn key(who: u8) -> SigningKey {
-    // Deriving the keys again for each use would take half of the models' time.
+    // The keys are cached, because deriving them on every use would take half of the model tests'
+    // time.
     static KEYS: [OnceLock<SigningKey>; 256] = [const { OnceLock::new() }; 256];
     *KEYS[usize::from(who)].get_or_init(|| SigningKey::from([who + 1; 32]))
 }
@@ -54,6 +55,7 @@ fn signed(unsigned: Unsigned, by: &[u8]) -> Transaction {
         signatures: by.len() as u8,
         ..unsigned
     };
+
     let id = unsigned.id();
     let sign = |who: &u8| Signed {
         key: public(*who),
@@ -136,6 +138,7 @@ impl Chain {
             version,
             ..genesis.clone()
         };
+
         let writes = crate::launch(genesis, sections, &BTreeMap::new()).unwrap();
         let id = genesis.id();
         let state = writes
@@ -143,6 +146,7 @@ impl Chain {
             .map(|(key, value)| (key, value.unwrap()))
             .collect();
         let recorder = recorder::Recorder::start(genesis, sections, &state);
+
         Self {
             id,
             state,
@@ -155,6 +159,7 @@ impl Chain {
         }
     }
 
+    /// Returns a chain without fees.
     fn free() -> Self {
         Self::new(FeeRule::FREE)
     }
@@ -191,6 +196,7 @@ impl Chain {
             proposal: Digest([9; 32]),
             transactions,
         };
+
         let done = execute(runtime, &self.state, &block).unwrap();
         for (key, value) in done.writes.clone() {
             match value {
@@ -198,6 +204,7 @@ impl Chain {
                 None => self.state.remove(&key),
             };
         }
+
         self.parent = done.header.hash();
         self.blocks.push(self.parent);
         self.recorder.add(block, self.parent);
@@ -227,6 +234,7 @@ impl Chain {
                 .chain([pot(0, "fees"), pot(1, "scheduled"), wmall_ledger::held()]);
         let everybody = everybody.chain([pot(18, "locked"), pot(20, "budgets"), pot(21, "pool")]);
         crate::check_invariants(&self.state).unwrap();
+
         let sum: u64 = everybody.map(|id| self.balance(&id)).sum();
         let supply = self.state.values().find_map(|bytes| {
             let asset: wmall_ledger::Asset = wmall_ledger::decode(bytes).ok()?;
@@ -235,7 +243,8 @@ impl Chain {
         assert_eq!(Some(sum), supply, "the supply is the sum of the balances");
     }
 
-    /// Continues the chain as a successor of its own protocol, and at least of protocol 4, with these validators.
+    /// Continues the chain as a successor with these validators. The successor keeps the protocol,
+    /// or starts at protocol 4 if that is later.
     fn succeed(&mut self, validators: std::ops::Range<u8>) {
         let state = wmall_ledger::Reader(&self.state);
         let genesis = Genesis {
@@ -249,10 +258,12 @@ impl Chain {
             }),
             ..genesis(FeeRule::FREE)
         };
+
         for (key, value) in crate::launch(&genesis, &Sections::new(), &self.state).unwrap() {
             self.state.remove(&key);
             self.state.extend(value.map(|value| (key, value)));
         }
+
         self.id = genesis.id();
         self.now += std::mem::take(&mut self.sequence);
         self.epoch = Epoch(0);

@@ -1,4 +1,4 @@
-//! The framework's prelude, and the modules' permanent numbers, by which they send requests in both directions.
+//! The framework's prelude, and the permanent numbers by which modules address each other.
 
 pub(crate) use crate::framework::prelude::*;
 

@@ -17,7 +17,7 @@ pub(super) const NAME: &str = "mall";
 pub struct Variant {
     /// The merchant's id for the variant, unique in the shop.
     pub sku: String,
-    /// What sets it apart, such as its size. It may be empty.
+    /// What distinguishes the variant, such as its size. May be empty.
     pub name: String,
     /// The price of one unit, in units of POINT. Null leaves the price of a listed variant unchanged.
     #[serde(with = "MaybeDecimal")]
@@ -122,7 +122,7 @@ pub struct Conversion {
     /// The units of points.
     #[serde(with = "Decimal")]
     pub units: u64,
-    /// The least units of POINT to receive.
+    /// The minimum units of POINT to receive.
     #[serde(with = "Decimal")]
     pub limit: u64,
 }
@@ -135,12 +135,13 @@ pub struct Purchase {
     pub merchant: AccountId,
     /// What to buy.
     pub lines: Vec<Units>,
-    /// The most units of POINT to pay.
+    /// The maximum units of POINT to pay.
     #[serde(with = "Decimal")]
     pub max_total: u64,
     /// The shortest return period to accept.
     pub min_return_days: u16,
-    /// The points to sell first. What the order does not need stays with the buyer in POINT.
+    /// The points to sell first. The buyer keeps any proceeds that the order does not need, in
+    /// POINT.
     pub convert: Vec<Conversion>,
     /// The digest of the sealed address.
     pub address: Option<FileHash>,
@@ -167,7 +168,7 @@ pub enum Step {
     Ship { tracking: String },
     /// The buyer has the goods.
     Receive,
-    /// The buyer sends units back. Without lines, these are all that can still be returned.
+    /// The buyer sends units back. Empty `lines` means all units that can still be returned.
     Return { lines: Vec<Units>, reason: String },
     /// The merchant refunds the return. With `restock`, its units become available again.
     Refund { restock: bool },
@@ -218,7 +219,7 @@ impl std::fmt::Display for Target {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// A merchant opens its shop or changes its terms, and pays what its stake lacks.
+    /// A merchant opens its shop or changes its terms, and tops up its stake.
     Open(Terms),
     /// A merchant stops taking orders.
     Close,
@@ -245,7 +246,8 @@ pub enum Act {
     Place(Box<Purchase>),
     /// Takes a step for an order.
     Update { order: u64, step: Step },
-    /// Bids `units` of WMALL to advertise the product with this code in the next period, or raises a bid to that.
+    /// Bids `units` of WMALL to advertise the product with this code in the next period, or raises
+    /// an existing bid to `units`.
     Bid {
         merchant: AccountId,
         target: Target,
@@ -309,7 +311,8 @@ pub enum Act {
         #[serde(with = "Decimal")]
         limit: u64,
     },
-    /// The shop refunds a part of an order: from its escrow, or after its closing from the sender's account.
+    /// The shop refunds part of an order: from its escrow, or from the sender's account if the
+    /// order has closed.
     Refund { order: u64, refund: Refund },
     /// Replaces a shop's rules for coupons and referrers.
     SetRules {

@@ -38,7 +38,7 @@ pub struct Bid {
     pub price: u64,
 }
 
-/// The auction of one target for one period. It keeps the parameters that held at its first bid.
+/// The auction of one target for one period. It keeps the parameters that applied at its first bid.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AdAuction")]
 pub struct Auction {
@@ -50,10 +50,11 @@ pub struct Auction {
     pub until_ms: u64,
     /// Number of winners.
     pub places: u8,
-    /// The lowest bid, which is also the price of a winner with no bid below it.
+    /// The minimum bid, which is also the price of a winner with no bid below it.
     #[serde(with = "Decimal")]
     pub min_bid: u64,
-    /// Whether the winners pay their prices. Otherwise they get them back when the advertising ends.
+    /// Whether the winners' prices go to the treasury. Otherwise the prices are refunded when the
+    /// advertising ends.
     pub is_income: bool,
     /// Whether the advertising has started.
     pub is_decided: bool,
@@ -72,11 +73,13 @@ impl Auction {
     }
 }
 
-/// Returns the target with its keyword as search spells it, or `None` if that is not one word.
+/// Returns the target with its keyword normalised as for search, or `None` if the keyword is not
+/// one word.
 pub(super) fn normalised(target: &Target, protocol: u16) -> Option<Target> {
     let Target::Keyword(text) = target else {
         return Some(Target::Banner);
     };
+
     let word = if Rule::SearchOutsideState.is_active(protocol) {
         keyword(text)
     } else {
@@ -86,7 +89,7 @@ pub(super) fn normalised(target: &Target, protocol: u16) -> Option<Target> {
         .map(Target::Keyword)
 }
 
-/// `target` must be [`normalised`].
+/// Returns an auction's position in `AD_AUCTIONS`. `target` must be [`normalised`].
 fn auction_key(target: &Target, from_ms: u64) -> u128 {
     let term = if let Target::Keyword(word) = target {
         word_term(word)
@@ -96,7 +99,8 @@ fn auction_key(target: &Target, from_ms: u64) -> u128 {
     u128::from(term) << 64 | u128::from(from_ms)
 }
 
-/// Two auctions of a target start at least ten seconds apart, so the seconds of the start tell them apart.
+/// Returns the position of a member's bid in `BIDDING`. The start is shortened to seconds, which is
+/// unambiguous because two auctions of a target start at least ten seconds apart.
 fn bidding_key(member: u32, auction: u128) -> Position {
     position(
         member,
@@ -110,7 +114,7 @@ fn give_back(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
     growth::book(context, [(bid.merchant, Heading::BidsReturned, units)])
 }
 
-/// Returns what is held of a bid that has left its auction.
+/// Removes a bid that has left its auction from `BIDDING`, and refunds the units still held for it.
 fn release(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid) -> Outcome {
     context.delete(
         &BIDDING,
@@ -119,6 +123,8 @@ fn release(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid
     give_back(context, bid, auction.held(bid))
 }
 
+/// Returns the position and state of the target's auction for the next period. If the auction is
+/// new, schedules its decision.
 fn next_auction(context: &mut Context<'_, '_>, target: Target) -> (u128, Auction) {
     let length_ms = context.parameter(&AD_PERIOD).saturating_mul(1000);
     let from_ms = period_end(context.time.0, length_ms);
@@ -155,6 +161,7 @@ pub(super) fn bid(
             "a keyword is one word of at most 32 bytes",
         )
     })?;
+
     let Some(id) = context.get(&CODES, &(account, code.clone())) else {
         let reason = format!(
             "the shop has no product with the code {code:?}; a bid names a product, not a SKU"
@@ -163,6 +170,7 @@ pub(super) fn bid(
     };
     let product = catalogue::product(context, id)?;
     ensure(!product.skus.is_empty(), Error::NotForSale)?;
+
     let (at, mut auction) = next_auction(context, target);
     let own = auction
         .bids
@@ -177,6 +185,7 @@ pub(super) fn bid(
         }
         .into());
     }
+
     auction.bids.push(Bid {
         merchant: account,
         payer,
@@ -191,6 +200,7 @@ pub(super) fn bid(
     own.iter()
         .chain(&displaced.flatten())
         .try_for_each(|bid| release(context, at, &auction, bid))?;
+
     let pot = context.pot(BIDS);
     pay(context, &payer, &pot, wmall, units)?;
     growth::book(context, [(account, Heading::BidsPlaced, units)])?;
@@ -204,6 +214,7 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     let mut auction = context
         .get(&AD_AUCTIONS, &Position(at))
         .ok_or(Code::Malformed)?;
+
     if auction.is_decided {
         context.delete(&AD_AUCTIONS, &Position(at));
         return auction
@@ -211,6 +222,7 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
             .iter()
             .try_for_each(|bid| release(context, at, &auction, bid));
     }
+
     if context.is_active(Rule::Freezes) {
         let is_frozen =
             |bid: &mut Bid| context.is_suspended(&bid.merchant) || context.is_suspended(&bid.payer);
@@ -219,6 +231,7 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
         }
     }
 
+    // Each winner pays the next lower bid, or the minimum if there is none.
     let prices = Vec::from_iter(
         auction
             .bids
@@ -233,6 +246,7 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     {
         release(context, at, &auction, &loser)?;
     }
+
     for (bid, price) in auction.bids.iter_mut().zip(prices) {
         bid.price = price;
         give_back(context, bid, bid.units.saturating_sub(price))?;
@@ -241,6 +255,7 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
         pay(context, &pot, &treasury(), listed(context)?, income)?;
         growth::book(context, [(bid.merchant, Heading::AdvertisingPaid, income)])?;
     }
+
     auction.is_decided = true;
     context.schedule(Time(auction.until_ms), encode(&Due::Auction(at)));
     context.put(&AD_AUCTIONS, &Position(at), &auction);
@@ -257,7 +272,7 @@ pub(super) fn of_target(state: Reader<'_>, target: &Target) -> Result<Vec<Auctio
     )
 }
 
-/// Returns the winners that advertise on a target now, which must be [`normalised`].
+/// Returns the winning bids of a target's running auction. `target` must be [`normalised`].
 pub(super) fn winners(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
     let running = of_target(state, target)?
         .into_iter()

@@ -74,6 +74,7 @@ impl Listing {
             is_text(name, MAX_CODE) && is_text(value, MAX_TITLE)
         };
         let skus = BTreeSet::from_iter(self.variants.iter().map(|variant| &variant.sku));
+
         self.variants.iter().try_for_each(Variant::check)?;
         first_flaw([
             (
@@ -121,6 +122,7 @@ fn new_product(
         .unwrap_or(0)
         .checked_add(1)
         .ok_or(Code::Overflow)?;
+
     context.put(&LAST_PRODUCT, &(), &id);
     context.put(&CODES, &(merchant.account, details.code.clone()), &id);
     context.put(&CATALOGUES, &position(merchant.id, id.into()), &id);
@@ -147,6 +149,7 @@ fn list_one(
             format!("product {:?}: {rule}", details.code),
         )
     })?;
+
     let category = category_term(&details.category);
     let return_days = details.return_days;
     let mut product = match context.get(&CODES, &(merchant.account, details.code.clone())) {
@@ -156,6 +159,9 @@ fn list_one(
         },
         None => new_product(context, merchant, details)?,
     };
+
+    // Items hold copies of the product's category and return period, so the variants that this
+    // listing omits need updating too.
     for sku in product
         .skus
         .iter()
@@ -169,6 +175,7 @@ fn list_one(
         };
         context.put(&ITEMS, &key, &item);
     }
+
     for Variant {
         sku,
         name,
@@ -192,6 +199,7 @@ fn list_one(
             }) => {}
             _ => product.skus.push(key.1.clone()),
         }
+
         let Some(price) = price.or(known
             .as_ref()
             .filter(|item| item.is_listed)
@@ -204,6 +212,7 @@ fn list_one(
                 )
                 .into());
         };
+
         let mut stock = known.map_or(Stock::default(), |item| item.stock);
         if let Some(quantity) = on_hand {
             count.lines.push(RecordedUnits {
@@ -213,6 +222,7 @@ fn list_one(
             });
             stock.count(context, &key, quantity);
         }
+
         let item = Item {
             product: product.id,
             name,
@@ -225,6 +235,7 @@ fn list_one(
         };
         context.put(&ITEMS, &key, &item);
     }
+
     require(context, product.skus.len() <= MAX_VARIANTS, VARIANTS_RULE)?;
     index::save(context, &product);
     Ok(())
@@ -241,10 +252,12 @@ pub(super) fn list(
         (1..=MAX_LISTINGS).contains(&products.len()),
         "an action lists 1 to 64 products",
     )?;
+
     let mut count = StockRecord::new(context, "", Movement::Count, "");
     products
         .into_iter()
         .try_for_each(|listing| list_one(context, merchant, listing, &mut count))?;
+
     count
         .lines
         .retain(|line| line.before != u64::from(line.quantity));
@@ -262,6 +275,7 @@ pub(super) fn delist(
         (1..=MAX_LISTINGS).contains(&skus.len()),
         "an action delists 1 to 64 variants",
     )?;
+
     for key in BTreeSet::from_iter(skus)
         .into_iter()
         .map(|sku| (merchant, sku))

@@ -1,4 +1,5 @@
-//! What an order costs, and what part of that a return gets back. Quotes and orders use the same function.
+//! Computes the cost of an order and the refund for a return. Quotes and orders use the same
+//! function.
 
 use super::error::Error;
 use super::order::{Line, Order};
@@ -17,7 +18,7 @@ pub const CHARGES: Table<Position, Charges> = Table::new(MALL_MODULE, "charges")
 #[serde(default)]
 #[schemars(rename = "OrderChoices")]
 pub struct Choices {
-    /// The name of a delivery method. Empty for the shop's first.
+    /// The name of a delivery method. Empty selects the shop's first method.
     pub method: String,
     /// The code of a coupon, or empty.
     pub coupon: String,
@@ -32,7 +33,7 @@ pub enum Fulfilment {
     /// The shop sends the goods.
     #[default]
     Shipping,
-    /// The buyer collects them.
+    /// The buyer collects the goods.
     Pickup,
     /// The order has only services.
     Service,
@@ -80,8 +81,9 @@ impl Charges {
             .saturating_add(self.delivery_fee)
     }
 
-    /// Returns all that is refunded once goods with this price are returned. They bear their share of the discount, and
-    /// the last of them bring back the delivery fee. The result does not depend on how the returns are split.
+    /// Returns the cumulative refund once goods worth `returned` have been returned. Returned goods
+    /// bear their share of the discount, and the delivery fee is refunded with the last of them.
+    /// The result does not depend on how the returns are split.
     pub fn refund_for(&self, returned: u64) -> u64 {
         if returned >= self.goods {
             return self.total();
@@ -93,7 +95,8 @@ impl Charges {
         )
     }
 
-    /// Returns the price of some `units` of each line after the discount. The parts sum to what the ledger moves for them.
+    /// Returns the discounted price of `units` of each line. Rounding is cumulative, so the parts
+    /// sum to the amount that the ledger moves.
     pub fn shares(&self, lines: &[Line], units: fn(&Line) -> u32) -> Vec<u64> {
         let discounted =
             |value| portion(self.goods.saturating_sub(self.discount), value, self.goods);
@@ -120,9 +123,9 @@ impl Charges {
     }
 }
 
-/// All that the price of an order depends on.
+/// The inputs to the price of an order.
 pub(super) struct Basket {
-    /// Each SKU with its quantity.
+    /// Each SKU with its quantity and, if it is listed, its pricing.
     lines: Vec<(String, u32, Option<Pricing>)>,
     methods: Vec<DeliveryMethod>,
     coupon: Option<IssuedCoupon>,
@@ -142,6 +145,7 @@ impl Basket {
         let line = |(sku, quantity): (String, u32)| {
             Ok((sku.clone(), quantity, Pricing::of(state, &(merchant, sku))?))
         };
+
         Ok(Self {
             lines: lines.into_iter().map(line).collect::<Read<_>>()?,
             methods: state
@@ -166,11 +170,13 @@ impl Basket {
             charges.goods = add(charges.goods, value)?;
             all.push(pricing);
         }
+
         if !self.choices.coupon.is_empty() {
             let issued = self.coupon.ok_or(Error::InvalidCoupon)?;
             charges.discount = issued.discount(charges.goods, at_ms)?;
             charges.coupon = issued.coupon.code;
         }
+
         let name = self.choices.method;
         match self
             .methods
@@ -196,6 +202,8 @@ impl Basket {
             }
             None => {}
         }
+
+        // `Charges::total` saturates, so check for overflow here.
         add(charges.goods, charges.delivery_fee)?;
         Ok((charges, all))
     }

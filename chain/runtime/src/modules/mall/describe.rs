@@ -1,4 +1,4 @@
-//! What can be said about the mall's actions without the state.
+//! Descriptions and other properties of the mall's actions that need no state.
 
 use super::action::{Act, Conversion, Movement, Purchase, Step, StockChange, Target, Units};
 use super::policy::{DeliveryMethod, Policy, Verification};
@@ -85,6 +85,7 @@ fn describe_purchase(purchase: &Purchase) -> Description {
     let price = [in_point(&purchase.max_total)]
         .into_iter()
         .chain(purchase.convert.iter().map(convert));
+
     say!(
         "[Order|Ordered] {goods} from {shop} for at most {price}",
         goods = goods(&purchase.lines),
@@ -122,6 +123,7 @@ fn describe_policy(policy: &Policy) -> Description {
     let method = |DeliveryMethod { name, fee, .. }: &DeliveryMethod| {
         message!("{name} for {fee}", name, fee = in_point(fee))
     };
+
     let mut description = say!("Set the shop's policy");
     description.notes.extend(
         [
@@ -382,8 +384,8 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their assets, so this counts them for any. A stake depends on the state, so opening a
-    /// shop counts as everything.
+    /// The actions do not name their assets, so their units count as outgoing for every asset. A
+    /// stake depends on the state, so opening a shop counts as `u64::MAX`.
     fn outgoing(&self, _: AssetId) -> u64 {
         match self {
             Self::Open(_) => u64::MAX,

@@ -25,6 +25,7 @@ use crate::wmall::{ESCROW, pay_income};
 /// The units in one POINT.
 const ONE_POINT: u128 = 10_000;
 
+/// An order loaded for modification. `save` writes back the order and its lines.
 pub(super) struct Escrow<'c, 'a, 'b> {
     pub(super) context: &'c mut Context<'a, 'b>,
     pub(super) order: Order,
@@ -56,12 +57,14 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         };
         let order = order.ok_or(Error::UnknownOrder)?;
         let merchant = members::member(context, &order.merchant)?;
+
         let mut charges = Charges::plain(&order);
         let mut handling = Handling::default();
         if context.is_active(Rule::ShopPolicies) {
             charges = trust::adopt(context, merchant.id, &order);
             handling = context.get(&HANDLING, &at).unwrap_or_default();
         }
+
         let mut this = Self {
             merchant,
             context,
@@ -77,11 +80,13 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         Ok(this)
     }
 
+    /// Returns the id under which the order counts towards limits: the buyer's pseudonym, or else
+    /// its account.
     fn person(&self) -> AccountId {
         self.handling.pseudonym.unwrap_or(self.order.buyer)
     }
 
-    /// Whether a party is frozen, so that the order's deadline does not hold.
+    /// Whether a party is frozen, which suspends the order's deadline.
     pub(super) fn is_paused(&self) -> bool {
         let parties = [self.order.buyer, self.order.merchant];
         self.context.is_active(Rule::Freezes)
@@ -94,7 +99,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         self.context.put(&LINES, &at, &self.lines);
     }
 
-    /// Enters a state, and replaces the deadline. Without one, the order is finished.
+    /// Enters a state, and replaces the deadline. A deadline of `None` finishes the order.
     fn enter(&mut self, state: OrderState, deadline_ms: Option<u64>, note: String) {
         let Self {
             context,
@@ -103,6 +108,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             ..
         } = self;
         let at = Position(order.id.into());
+
         if order.deadline_ms.is_some() {
             context.cancel(Position(order.timer));
         }
@@ -112,6 +118,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         if state == OrderState::Disputed {
             context.put(&DISPUTED, &at, &order.id);
         }
+
         match deadline_ms {
             Some(at_ms) => {
                 order.timer = context
@@ -123,6 +130,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
                 super::prune::schedule(context, order.id);
             }
         }
+
         order.state = state;
         order.deadline_ms = deadline_ms;
         order.history.push(Change {
@@ -133,6 +141,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         if deadline_ms.is_none() && context.is_active(Rule::Customers) {
             trust::finished(context, merchant.id, order);
         }
+
         emit(
             context,
             NAME,
@@ -143,7 +152,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         );
     }
 
-    /// Enters an open state whose length is a parameter.
+    /// Enters an open state, with the timeout that the parameter `length` sets.
     pub(super) fn wait(&mut self, state: OrderState, length: &ModuleParameter, note: String) {
         self.enter(state, Some(after(self.context, length)), note);
     }
@@ -207,6 +216,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             .checked_add(units)
             .filter(|refunded| *refunded <= self.order.total);
         self.order.refunded = refunded.ok_or(Code::OutOfBounds)?;
+
         let escrow = self.context.pot(ESCROW);
         let point = point(self.context)?;
         pay(self.context, &escrow, &self.order.buyer, point, units)
@@ -238,6 +248,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             shift(&mut stock.reserved, &mut stock.available, units)
         })?;
         self.release_limits(Line::kept);
+
         let person = self.person();
         promotions::count_use(
             self.context,
@@ -246,6 +257,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             person,
             -1,
         )?;
+
         self.refund(self.order.kept())?;
         self.enter(state, None, note);
         Ok(())
@@ -283,6 +295,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             .ok()
             .and_then(|program| context.asset(program.asset));
         let fits = asset.is_some_and(|asset| asset.supply.checked_add(units).is_some());
+
         if units == 0 || !fits || check_standing(context, merchant).is_err() {
             return Ok(0);
         }
@@ -312,9 +325,11 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         let fee = portion(kept, self.order.fee_bps.into(), BPS);
         let commission = portion(of_goods, self.order.referral_bps.into(), BPS);
         let proceeds = kept.saturating_sub(fee).saturating_sub(commission);
+
         let escrow = self.context.pot(ESCROW);
         let point = point(self.context)?;
         pay(self.context, &escrow, &merchant, point, proceeds)?;
+
         let (second, bps) = self.handling.second_level.unwrap_or((merchant, 0));
         let of_second = portion(commission, bps.into(), BPS);
         for (to, units) in [
@@ -327,6 +342,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             pay(self.context, &escrow, &to, point, units)?;
             growth::book(self.context, [(to, Heading::Commissions, units)])?;
         }
+
         pay_income(self.context, &escrow, Some(merchant), fee)?;
         growth::count_fee(self.context, merchant, Some(self.order.buyer), fee)?;
         self.order.payout = Some(Payout {
@@ -335,6 +351,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             commission,
             points: self.award(of_goods)?,
         });
+
         record_sale(
             self.context,
             Sale {
@@ -351,12 +368,14 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             &of_sale(self.merchant.id, self.context.time.0, id),
             &id,
         );
+
         if kept > 0 {
             reports::count(self.context, &self.order.buyer, &self.lines, &self.charges);
             if self.context.is_active(Rule::DataProviders) {
                 providers::closed(self.context, &merchant, id, self.order.buyer);
             }
         }
+
         let is_returned = self.lines.iter().all(|line| line.kept() == 0);
         self.enter(
             if is_returned {

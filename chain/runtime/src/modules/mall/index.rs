@@ -9,7 +9,7 @@ use super::state::{PRODUCTS, Product};
 use super::words::{category_term, term, word_term, words};
 use crate::modules::prelude::*;
 
-/// A term, followed by the [`rank`] of a product.
+/// The search index. Each key is a term, followed by the [`rank`] of a product.
 const INDEX: Table<Position, ()> = Table::new(MALL_MODULE, "index");
 /// The categories that have ever had a product, by term.
 pub(super) const CATEGORIES: Table<Position, Category> = Table::new(MALL_MODULE, "categories");
@@ -36,7 +36,8 @@ fn shop_term(merchant: Option<&AccountId>) -> u64 {
     term("shop", merchant.map_or(&[], |merchant| &merchant.0))
 }
 
-/// Sorts by rating, and then by age. The lower half is the product's id.
+/// Returns a product's sort key: best rating first, then oldest first. The lower 32 bits are the
+/// product's id.
 pub(super) fn rank(product: &Product) -> u64 {
     500u64.saturating_sub(product.ratings.score()) << 32 | u64::from(product.id)
 }
@@ -58,6 +59,7 @@ fn keys(product: &Product) -> BTreeSet<u128> {
             terms.insert(word_term(&word));
         }
     }
+
     terms.extend([
         category_term(&details.category),
         shop_term(Some(&product.merchant)),
@@ -69,16 +71,19 @@ fn keys(product: &Product) -> BTreeSet<u128> {
         .collect()
 }
 
+/// Adds `change` to the number of products in a category.
 fn count(context: &mut Context<'_, '_>, name: &str, change: i32) {
     let term = category_term(name);
     let at = Position(term.into());
     let by_size = |products: u32| Position(key((!products).into(), term));
+
     let known = context
         .get(&CATEGORIES, &at)
         .filter(|known| known.products > 0);
     known
         .iter()
         .for_each(|known| context.delete(&BY_SIZE, &by_size(known.products)));
+
     let Category { name, products } = known.unwrap_or(Category {
         name: name.into(),
         products: 0,
@@ -96,6 +101,7 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
     let before = context.get(&PRODUCTS, &at);
     let listed =
         [before.as_ref(), Some(product)].map(|product| product.filter(|one| !one.skus.is_empty()));
+
     let [old, new] = listed.map(|product| {
         product
             .filter(|_| !context.is_active(Rule::SearchOutsideState))
@@ -106,12 +112,14 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
         .for_each(|key| context.delete(&INDEX, &Position(*key)));
     new.difference(&old)
         .for_each(|key| context.put(&INDEX, &Position(*key), &()));
+
     for (product, change) in listed.into_iter().zip([-1, 1]) {
         product.inspect(|product| count(context, &product.details.category, change));
     }
     context.put(&PRODUCTS, &at, product);
 }
 
+/// Deletes one batch of index entries, and schedules another batch if more may remain.
 pub(super) fn drop_part(context: &mut Context<'_, '_>) {
     let part = context.scan(&INDEX, 0..=u128::MAX, DROPPED);
     part.iter().for_each(|(at, ())| context.delete(&INDEX, at));
@@ -125,6 +133,7 @@ pub(super) fn is_consistent(state: Reader<'_>, products: &[Product]) -> Result<b
     if state.is_active(Rule::SearchOutsideState)? {
         return Ok(true);
     }
+
     let expected = BTreeSet::from_iter(
         products
             .iter()

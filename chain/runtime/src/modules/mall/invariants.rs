@@ -10,6 +10,8 @@ use super::state::{ITEMS, PRODUCTS, Stock};
 
 use crate::modules::prelude::*;
 
+/// Whether the refunds are within the order's total and, if the order is finished, the rest was
+/// paid out exactly.
 fn is_settled(order: &Order) -> bool {
     let paid = order.payout.map_or(0, |payout| {
         sum([payout.proceeds, payout.fee, payout.commission])
@@ -49,6 +51,7 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
                 order.id
             )));
         }
+
         for (index, line) in state
             .get(&LINES, &at)?
             .unwrap_or_default()
@@ -63,6 +66,7 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
             *units = units.saturating_add(kept.into());
         }
     }
+
     for ((key, location), ordered) in reserved {
         let bin = Bin {
             variant: &key,

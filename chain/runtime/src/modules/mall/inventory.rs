@@ -1,4 +1,5 @@
-//! Stock by location, and the records of its changes. A variant's own entry has its main stock.
+//! Stock by location, and the records of its changes. The main stock of a variant is stored in its
+//! `Item`.
 
 use super::action::{Movement, StockChange, Units};
 use super::error::Error;
@@ -27,7 +28,8 @@ pub(super) struct Bin<'a> {
 }
 
 impl Bin<'_> {
-    /// A SKU has no line break, so the keys are distinct.
+    /// Returns the bin's table key. A line break separates SKU and location, which is unambiguous
+    /// because a SKU cannot contain one.
     pub(super) fn key(&self) -> (AccountId, String) {
         let (merchant, sku) = self.variant;
         (
@@ -62,7 +64,7 @@ impl Bin<'_> {
         }
     }
 
-    /// Returns the units that were on hand before.
+    /// Applies a change to the stock, and returns the units that were on hand before it.
     pub(super) fn change(
         &self,
         context: &mut Context<'_, '_>,
@@ -71,6 +73,7 @@ impl Bin<'_> {
         let item = listed(context, self.variant)?;
         let before = self.get(context, &item)?;
         let available = before.available;
+
         let mut stock = before;
         match change {
             StockChange::Add(units) => stock.set_available(add(available, units.into())?),
@@ -84,6 +87,7 @@ impl Bin<'_> {
             }
             StockChange::Set(units) => stock.count(context, &self.key(), units),
         }
+
         stock.cover_missing(context, &self.key());
         self.put(context, &item, stock);
         Ok(before.on_hand())
@@ -112,11 +116,11 @@ pub struct StockRecord {
     pub at_ms: u64,
     /// The merchant, or the member of staff.
     pub by: AccountId,
-    /// Where. Empty for the main stock.
+    /// The location of the stock. Empty for the main stock.
     pub location: String,
     /// What happened.
     pub movement: Movement,
-    /// The sender's id for it, such as the number of a delivery note.
+    /// The sender's id for the record, such as the number of a delivery note.
     pub reference: String,
     /// The variants.
     pub lines: Vec<RecordedUnits>,
@@ -128,6 +132,7 @@ fn open(context: &mut Context<'_, '_>, merchant: &AccountId, location: &String) 
         return Ok(());
     }
     Policy::of(context, merchant).check_location(location)?;
+
     let mut used = context.get(&USED, merchant).unwrap_or_default();
     if !used.contains(location) {
         require(
@@ -163,10 +168,12 @@ impl StockRecord {
         }
     }
 
+    /// Numbers and stores the record unless it is empty, and prunes the record that is now too old.
     pub(super) fn save(mut self, context: &mut Context<'_, '_>, shop: u32) {
         if !context.is_active(Rule::StockRecords) || self.lines.is_empty() {
             return;
         }
+
         self.number = context
             .get(&LAST_RECORD, &shop)
             .unwrap_or(0)
@@ -188,6 +195,7 @@ impl StockRecord {
     ) -> Outcome {
         check_batch(context, lines.len())?;
         match &self.movement {
+            // Stock can still leave a location that was removed from the policy.
             Movement::WriteOff | Movement::MoveTo(_)
                 if !self.location.is_empty()
                     && context
@@ -204,12 +212,14 @@ impl StockRecord {
             )?;
             open(context, &shop.account, location)?;
         }
+
         for Units { sku, quantity } in lines.iter().cloned() {
             require(
                 context,
                 self.lines.iter().all(|line| line.sku != sku),
                 "name each SKU once",
             )?;
+
             let variant = &(shop.account, sku.clone());
             let change = match self.movement {
                 Movement::Receipt => StockChange::Add(quantity),
@@ -224,12 +234,14 @@ impl StockRecord {
             if let Movement::MoveTo(location) = &self.movement {
                 Bin { variant, location }.change(context, StockChange::Add(quantity))?;
             }
+
             self.lines.push(RecordedUnits {
                 sku,
                 quantity,
                 before,
             });
         }
+
         self.save(context, shop.id);
         Ok(())
     }
@@ -256,6 +268,8 @@ pub struct LocalStock {
     pub stock: Stock,
 }
 
+/// Returns the stock of these variants at each location, omitting named locations whose counts are
+/// all 0.
 pub(super) fn levels(
     state: Reader<'_>,
     merchant: AccountId,
@@ -267,6 +281,7 @@ pub(super) fn levels(
         let Some(item) = state.get(&ITEMS, &variant)? else {
             continue;
         };
+
         for location in [&String::new()].into_iter().chain(&locations) {
             let stock = Bin {
                 variant: &variant,

@@ -12,13 +12,15 @@ use super::state::{PRODUCTS, Product};
 use super::words::{category_term, words};
 use crate::modules::prelude::*;
 
-/// Maximum length of a search in characters, and the number of its words or Chinese characters that count.
+/// Maximum length of a search in characters.
 pub(super) const MAX_TEXT: usize = 256;
+/// Maximum number of words or Chinese characters that count in a search.
 const MAX_WORDS: usize = 16;
-/// The term that every product has. No word has a section sign.
+/// The term that every product has. It cannot collide with a word, because no word contains `§`.
 const ANY: &str = "§";
 
-/// Terms of which a product must have at least one. A term has no ASCII characters but letters and digits.
+/// Alternative terms, of which a product must have at least one. The only ASCII characters in a
+/// term are letters and digits.
 pub type Clause = Vec<String>;
 
 /// Finds products by their [terms](Product::search_terms).
@@ -50,7 +52,7 @@ impl SearchIndex for Reader<'_> {
     }
 }
 
-/// Splits a text into runs of words that nothing separates, with case and width folded.
+/// Folds case and width, and splits a text into runs of words with no separator between them.
 fn runs(text: &str) -> Vec<Vec<String>> {
     let folded = String::from_iter(text.nfkc().flat_map(char::to_lowercase));
     folded
@@ -60,6 +62,7 @@ fn runs(text: &str) -> Vec<Vec<String>> {
         .collect()
 }
 
+/// Like `runs`, but truncated to `MAX_TEXT` characters and `MAX_WORDS` words.
 fn searched_runs(text: &str) -> Vec<Vec<String>> {
     let mut all = runs(&String::from_iter(text.chars().take(MAX_TEXT)));
     let mut left = MAX_WORDS;
@@ -95,11 +98,13 @@ impl Product {
         if self.skus.is_empty() {
             return BTreeSet::new();
         }
+
         let mut terms = BTreeSet::from([ANY.into()]);
         terms.extend(filters(
             Some(category_term(&details.category)),
             Some(self.merchant),
         ));
+
         let values = details.attributes.iter().map(|attribute| &attribute.value);
         for run in [&details.name, &details.code, &details.category]
             .into_iter()
@@ -113,6 +118,7 @@ impl Product {
     }
 }
 
+/// Translates a search into clauses, all of which a product must meet.
 pub(super) fn clauses(
     text: &str,
     category: Option<u64>,
@@ -129,6 +135,7 @@ pub(super) fn clauses(
         }
         all.extend(run.into_iter().map(|word| vec![word]));
     }
+
     if all.is_empty() {
         vec![vec![ANY.into()]]
     } else {
@@ -150,6 +157,7 @@ pub(super) fn keywords(text: &str) -> BTreeSet<String> {
                 .map(<[String]>::concat),
         );
     }
+
     all.retain(|keyword| keyword.len() <= MAX_CODE);
     all
 }

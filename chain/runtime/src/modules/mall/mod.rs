@@ -83,7 +83,8 @@ fn stocked(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
 }
 
 fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
-    // A retry gets new prices and seals the address again, so a reference stands only for the goods.
+    // A retry gets new prices and seals the address again, so it only has to match the merchant and
+    // the lines.
     let goods = Body {
         module: MALL_MODULE,
         payload: encode(&(purchase.merchant, &purchase.lines)),
@@ -133,6 +134,7 @@ impl Module for Mall {
                 ref reference,
             } => once(context, reference, &act.body(), |context| {
                 let shop = stocked(context, &merchant)?;
+
                 let (movement, quantity) = match change {
                     StockChange::Add(units) => (Movement::Receipt, units),
                     StockChange::Remove(units) => (Movement::WriteOff, units),
@@ -286,10 +288,12 @@ impl Module for Mall {
         else {
             return Ok(Vec::new());
         };
-        // That an order does not exist is no secret.
+
+        // Anyone may learn that an order does not exist.
         let Some(order) = state.get(&ORDERS, &at)? else {
             return Ok(vec![Audience::Everyone]);
         };
+
         let arbiters = order
             .entered_ms(OrderState::Disputed)
             .map(|_| Audience::Governance);
@@ -326,6 +330,7 @@ impl Module for Mall {
         for (at, _) in state.scan(&order::DISPUTED, 0..=u128::MAX, PAGE)? {
             deadlines.extend(state.get(&ORDERS, &at)?.and_then(|order| order.deadline_ms));
         }
+
         Ok(count_late(
             &deadlines,
             state.value(&parameters::ARBITRATION)?,

@@ -21,6 +21,7 @@ pub struct OrderNotice {
     pub note: String,
 }
 
+/// Returns up to one page of changes to an account's orders from `since_ms` on, newest first.
 pub(super) fn since(
     state: Reader<'_>,
     account: AccountId,
@@ -44,6 +45,7 @@ pub(super) fn since(
         closed.into_iter().rev().take(PAGE).collect(),
         page(state, &OPEN, positions(shop, 0), 16 * PAGE)?,
     ];
+
     let mut all = Vec::new();
     for id in BTreeSet::from_iter(ids.concat()) {
         let order = state.get(&ORDERS, &Position(id.into()))?;
@@ -59,6 +61,7 @@ pub(super) fn since(
             note: change.note,
         }));
     }
+
     all.sort_by_key(|notice| notice.at_ms);
     Ok(all.into_iter().rev().take(PAGE).collect())
 }

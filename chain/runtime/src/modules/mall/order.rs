@@ -12,8 +12,9 @@ pub const LINES: Table<Position, Vec<Line>> = Table::new(MALL_MODULE, "lines");
 pub(super) const LAST_ORDER: Table<(), u64> = Table::new(MALL_MODULE, "last-order");
 /// The numbers of each buyer's orders; see [`of_buyer`].
 pub(super) const PURCHASES: Table<Position, u64> = Table::new(MALL_MODULE, "purchases");
-/// The numbers of each shop's orders, and of those that are open; see [`of_shop`].
+/// The numbers of each shop's orders; see [`of_shop`].
 pub(super) const SHOP_ORDERS: Table<Position, u64> = Table::new(MALL_MODULE, "shop-orders");
+/// Like `SHOP_ORDERS`, but only the open orders.
 pub(super) const OPEN: Table<Position, u64> = Table::new(MALL_MODULE, "open");
 /// The numbers of the orders that wait for an arbiter, by number.
 pub(super) const DISPUTED: Table<Position, u64> = Table::new(MALL_MODULE, "disputed");
@@ -23,9 +24,11 @@ pub(super) const SALES: Table<Position, u64> = Table::new(MALL_MODULE, "sales");
 pub(super) const BOUGHT: Table<(AccountId, String, AccountId), u32> =
     Table::new(MALL_MODULE, "bought");
 
-/// What only the module needs to know of an order, by its number. An order without any of it has no entry.
+/// The internal details of each order, by its number. An order with only default values has no
+/// entry.
 pub(super) const HANDLING: Table<Position, Handling> = Table::new(MALL_MODULE, "handling");
 
+/// Details of an order that only the module needs.
 #[derive(Default, PartialEq, Encode, Decode)]
 pub(super) struct Handling {
     /// The id under which the order counts towards limits, if that is not the buyer's account.
@@ -37,7 +40,7 @@ pub(super) struct Handling {
 }
 
 impl Handling {
-    /// Returns the location of a line's stock. That of a service is always the main stock.
+    /// Returns the location of a line's stock. A service always uses the main stock.
     pub(super) fn location<'a>(&self, line: usize, of_order: &'a str) -> &'a str {
         if self.services.binary_search(&(line as u16)).is_ok() {
             ""
@@ -47,7 +50,7 @@ impl Handling {
     }
 }
 
-/// The indexes have 48 bits for an order's number, and as many for a time.
+/// The largest order number or time in an index key, which has 48 bits for each.
 pub(super) const MAX_NUMBER: u64 = (1 << 48) - 1;
 
 fn newest_first(order: u64) -> u128 {
@@ -115,7 +118,8 @@ pub struct Change {
 pub struct Delivery {
     /// The shop's bucket for addresses.
     pub bucket: String,
-    /// The BLAKE3 hash of the sealed address. The object's name derives from it and from the buyer.
+    /// The BLAKE3 hash of the sealed address. The object's name derives from this hash and the
+    /// buyer.
     pub digest: FileHash,
 }
 
@@ -142,10 +146,10 @@ pub struct Payout {
     /// The merchant's units of POINT.
     #[serde(with = "Decimal")]
     pub proceeds: u64,
-    /// The platform's.
+    /// The platform's fee, in units of POINT.
     #[serde(with = "Decimal")]
     pub fee: u64,
-    /// The referrer's.
+    /// The referrer's commission, in units of POINT.
     #[serde(with = "Decimal")]
     pub commission: u64,
     /// The units of the merchant's points that the buyer earned.
@@ -163,7 +167,7 @@ pub struct Order {
     pub buyer: AccountId,
     /// The merchant's account.
     pub merchant: AccountId,
-    /// Where it stands.
+    /// The current state.
     pub state: OrderState,
     /// When the state's default outcome applies. Null once the order is finished.
     pub deadline_ms: Option<u64>,
@@ -211,6 +215,7 @@ impl Order {
             .iter()
             .nth_back(1)
             .is_some_and(|before| before.state == OrderState::Returning);
+
         match self.state {
             OrderState::Placed | OrderState::Accepted => "the order expires, and is refunded",
             OrderState::Shipped => "the order counts as received",

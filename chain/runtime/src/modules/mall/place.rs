@@ -53,6 +53,7 @@ pub(super) fn merged(
         is_valid,
         "an order or a return has 1 to 1400 lines, each of at least 1 unit",
     )?;
+
     let mut all = BTreeMap::<String, u32>::new();
     for Units { sku, quantity } in lines {
         let sum = all.entry(sku).or_default();
@@ -61,6 +62,7 @@ pub(super) fn merged(
     Ok(all)
 }
 
+/// Reserves the stock for one line of an order, and counts it towards the buyer's limit.
 fn reserve(
     context: &mut Context<'_, '_>,
     bin: &Bin<'_>,
@@ -79,6 +81,7 @@ fn reserve(
         }
         .into());
     }
+
     if let Some(limit) = item.limit {
         let of_buyer = (*merchant, sku.clone(), person);
         let before = context.get(&BOUGHT, &of_buyer).unwrap_or(0);
@@ -95,10 +98,12 @@ fn reserve(
         };
         context.put(&BOUGHT, &of_buyer, &bought);
     }
+
     let price = pricing.map_or(item.price, |pricing| pricing.price_at(context.time.0));
     price.checked_mul(quantity.into()).ok_or(Code::Overflow)?;
     shift(&mut stock.available, &mut stock.reserved, quantity);
     bin.put(context, &item, stock);
+
     Ok(Line {
         sku: sku.clone(),
         product: item.product,
@@ -113,7 +118,8 @@ fn reserve(
     })
 }
 
-/// Returns the total, if the lines are within the buyer's limits.
+/// Returns the total, after checking it against `max_total` and each return period against
+/// `min_days`.
 fn agreed_total(
     context: &mut Context<'_, '_>,
     lines: &[Line],
@@ -175,6 +181,7 @@ pub(super) fn place(
     let buyer = context.sender;
     let member = members::member(context, &merchant)?;
     let terms = shops::trading(context, &member)?.terms;
+
     require(
         context,
         buyer != merchant,
@@ -198,6 +205,7 @@ pub(super) fn place(
     referrer
         .iter()
         .try_for_each(|referrer| context.check_account(referrer))?;
+
     let wanted = merged(context, lines)?;
     let policy = Policy::of(context, &merchant);
     let person = policy.person(context)?;
@@ -209,6 +217,7 @@ pub(super) fn place(
             Basket::read(context, merchant, wanted.clone(), choices)?.price(context.time.0)?;
         promotions::count_use(context, member.id, &charges.coupon, person, 1)?;
     }
+
     let second_level = referrer
         .filter(|_| policy.second_level_bps > 0)
         .and_then(|first| context.get(&REFERRERS, &first));
@@ -223,6 +232,7 @@ pub(super) fn place(
             .map(|(at, _)| at)
             .collect(),
     };
+
     let lines = wanted.into_iter().enumerate().map(|(at, (sku, quantity))| {
         let bin = Bin {
             variant: &(merchant, sku),
@@ -231,19 +241,23 @@ pub(super) fn place(
         reserve(context, &bin, quantity, person, pricings.get(at))
     });
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
+
     charges.goods = lines
         .iter()
         .map(|line| line.value(line.quantity))
         .try_fold(0, add)?;
     let total = agreed_total(context, &lines, &charges, max_total, min_return_days)?;
+
     sell_all(context, convert)?;
     let escrow = context.pot(ESCROW);
     let id = add(context.get(&LAST_ORDER, &()).unwrap_or(0), 1)?;
     pay(context, &buyer, &escrow, point(context)?, total)?;
+
     context.put(&LAST_ORDER, &(), &id);
     context.put(&PURCHASES, &of_buyer(&buyer, id), &id);
     context.put(&SHOP_ORDERS, &of_shop(member.id, id), &id);
     context.put(&OPEN, &of_shop(member.id, id), &id);
+
     let order = Order {
         id,
         buyer,
@@ -264,6 +278,7 @@ pub(super) fn place(
         history: Vec::new(),
         timer: 0,
     };
+
     if context.is_active(Rule::Customers) {
         trust::placed(context, member.id, &order, &charges, person);
     }
@@ -279,6 +294,7 @@ pub(super) fn place(
     if handling != Handling::default() {
         context.put(&HANDLING, &Position(id.into()), &handling);
     }
+
     let mut escrow = Escrow {
         context,
         order,

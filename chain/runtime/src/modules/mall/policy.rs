@@ -12,7 +12,8 @@ pub const POLICIES: Table<AccountId, Policy> = Table::new(MALL_MODULE, "policies
 /// The rules of each shop that has set them. Needs protocol 5.
 pub const SHOP_RULES: Table<AccountId, ShopRules> = Table::new(MALL_MODULE, "shop-rules");
 
-/// A shop's choices about coupons and referrers. An order keeps what applied when it was placed.
+/// A shop's rules for coupons and referrers. An order keeps the rules that applied when it was
+/// placed.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -49,7 +50,7 @@ pub struct DeliveryMethod {
     /// The fee per order.
     #[serde(with = "Decimal")]
     pub fee: u64,
-    /// The price of the goods, after any discount, from which there is no fee.
+    /// The minimum price of the goods, after any discount, for free delivery.
     #[serde(with = "MaybeDecimal")]
     pub free_from: Option<u64>,
     /// The location whose stock it uses. Empty for the main stock.
@@ -66,7 +67,7 @@ pub struct Verification {
     pub is_anonymous: bool,
 }
 
-/// How a shop sells. An order keeps what applied when it was placed.
+/// How a shop sells. An order keeps the policy that applied when it was placed.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -138,6 +139,7 @@ impl Policy {
         else {
             return Ok(context.sender);
         };
+
         let person = match is_anonymous {
             true => credentials::pseudonym(context, purpose)
                 .map(|pseudonym| AccountId(blake3::derive_key("wmall 2026 buyer v1", &pseudonym))),
@@ -152,6 +154,7 @@ impl Policy {
         let rule =
             "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 64 bytes";
         require(context, are_named, rule)?;
+
         for method in &self.methods {
             require(
                 context,
@@ -167,6 +170,7 @@ impl Policy {
                 ))
             })?;
         }
+
         require(
             context,
             self.second_level_bps <= 5000,
@@ -181,6 +185,7 @@ impl Policy {
             exists,
             "there is no such purpose; `wmall credential open` creates one",
         )?;
+
         context.put(&POLICIES, merchant, self);
         Ok(())
     }

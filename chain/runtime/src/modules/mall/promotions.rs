@@ -8,10 +8,11 @@ use super::state::ITEMS;
 use crate::modules::prelude::*;
 use crate::point::in_point;
 
-/// By merchant and SKU.
+/// The sale price and service flag of each variant, by merchant and SKU.
 pub(super) const EXTRAS: Table<(AccountId, String), Extras> = Table::new(MALL_MODULE, "extras");
 const COUPONS: Table<Position, IssuedCoupon> = Table::new(MALL_MODULE, "coupons");
-/// The uses of a coupon, by its position and the person.
+/// How often each buyer has used a coupon, by the coupon's position and the buyer's account or
+/// pseudonym.
 const USES: Table<(u128, AccountId), u32> = Table::new(MALL_MODULE, "coupon-uses");
 
 /// A lower price for some time. Times are in milliseconds since the Unix epoch.
@@ -31,7 +32,7 @@ pub struct SalePrice {
 pub struct Markdown {
     /// The variant.
     pub sku: String,
-    /// Null ends its sale.
+    /// The new sale price. Null ends the variant's sale.
     pub sale: Option<SalePrice>,
 }
 
@@ -105,6 +106,7 @@ pub(super) fn set_sales(
             is_service,
             ..
         } = Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?;
+
         if let Some(sale) = sale {
             let is_lower = (1..list_price).contains(&sale.price);
             require(
@@ -113,6 +115,7 @@ pub(super) fn set_sales(
                 "a sale price is above 0, and below the list price",
             )?;
             check_dates(context, sale.from_ms, sale.until_ms)?;
+
             let now_ms = context.time.0;
             let interrupts = sale.from_ms > now_ms && pricing.sale_at(now_ms).is_some();
             require(
@@ -121,6 +124,7 @@ pub(super) fn set_sales(
                 "a variant has one sale at a time; end the running sale before you schedule another",
             )?;
         }
+
         context.put(&EXTRAS, &key, &Extras { sale, is_service });
     }
     Ok(())
@@ -176,16 +180,16 @@ pub struct Coupon {
     pub code: String,
     /// The discount.
     pub discount: Discount,
-    /// The lowest price of the goods, in units of POINT.
+    /// The minimum price of the goods, in units of POINT.
     #[serde(with = "Decimal")]
     pub min_total: u64,
     /// When it becomes valid.
     pub from_ms: u64,
     /// When it expires.
     pub until_ms: u64,
-    /// The most orders that can use it.
+    /// Maximum number of orders that can use the coupon.
     pub max_uses: Option<u32>,
-    /// The most orders of one buyer.
+    /// Maximum number of uses by one buyer.
     pub per_buyer: Option<u32>,
 }
 
@@ -195,10 +199,12 @@ pub struct Coupon {
 pub struct IssuedCoupon {
     /// Its terms.
     pub coupon: Coupon,
-    /// The orders that have used it, except those that ended before shipping.
+    /// Number of orders that have used the coupon, except orders that ended before shipping.
     pub uses: u32,
 }
 
+/// Returns a coupon's position, ignoring white space and the case and width of ASCII characters in
+/// its code.
 fn coupon_position(shop: u32, code: &str) -> Position {
     let narrow = |letter: char| match u32::from(letter) {
         wide @ 0xff01..=0xff5e => char::from(wide.saturating_sub(0xfee0) as u8),
@@ -208,6 +214,7 @@ fn coupon_position(shop: u32, code: &str) -> Position {
         .chars()
         .filter(|letter| !" \t\r\n\u{a0}\u{3000}".contains(*letter))
         .map(narrow);
+
     position(
         shop,
         u128::from_be_bytes(String::from_iter(letters).to_ascii_uppercase().suffix()),
@@ -223,6 +230,7 @@ pub(super) fn set_coupon(context: &mut Context<'_, '_>, shop: u32, coupon: Coupo
         is_code,
         "a coupon's code has 1 to 32 bytes, on one line",
     )?;
+
     let is_discount = matches!(
         coupon.discount,
         Discount::Amount(1..) | Discount::Share(1..=10_000)
@@ -238,6 +246,7 @@ pub(super) fn set_coupon(context: &mut Context<'_, '_>, shop: u32, coupon: Coupo
         "a limit of uses is at least 1",
     )?;
     check_dates(context, coupon.from_ms, coupon.until_ms)?;
+
     let uses = context.get(&COUPONS, &at).map_or(0, |known| known.uses);
     context.put(&COUPONS, &at, &IssuedCoupon { coupon, uses });
     Ok(())
@@ -273,6 +282,7 @@ impl IssuedCoupon {
                 minimum: in_point(&coupon.min_total),
             },
         )?;
+
         Ok(match coupon.discount {
             Discount::Amount(units) => units.min(goods),
             Discount::Share(bps) => portion(goods, bps.into(), BPS),
@@ -291,6 +301,7 @@ pub(super) fn count_use(
     if code.is_empty() {
         return Ok(());
     }
+
     let at = coupon_position(shop, code);
     let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
     let own = context
@@ -301,6 +312,7 @@ pub(super) fn count_use(
         change < 0 || issued.coupon.per_buyer.is_none_or(|max| own <= max),
         Error::CouponUsed,
     )?;
+
     issued.uses = issued.uses.saturating_add_signed(change);
     if own == 0 {
         context.delete(&USES, &(at.0, person))

@@ -25,15 +25,17 @@ use crate::wmall::pay_income;
 const PROVIDERS: Table<Position, DataProvider> = Table::new(MALL_MODULE, "providers");
 /// The provider of each shop that has opted in.
 pub(super) const SHARING: Table<AccountId, AccountId> = Table::new(MALL_MODULE, "sharing");
-/// By [`edition`].
+/// Each provider's reporting periods, at the positions that [`edition`] returns.
 const EDITIONS: Table<Position, Edition> = Table::new(MALL_MODULE, "editions");
-/// By edition and product id.
+/// The sales of each product, by edition and product id.
 const TALLIES: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
 /// The finest level that a member has bought, and what it has paid, by edition and member id.
 const LICENCES: Table<Position, (Detail, u64)> = Table::new(MALL_MODULE, "licences");
 
-/// Further products of a period are summed under the id 0.
+/// Maximum number of products tallied separately in a period. Further products are summed under the
+/// id 0.
 const MAX_PRODUCTS: u32 = 16_384;
+/// Maximum number of editions in a list of reports.
 const MAX_EDITIONS: usize = 24;
 
 /// A member that sells reports.
@@ -46,12 +48,14 @@ pub struct DataProvider {
     pub prices: ReportPrices,
 }
 
+/// The summed sales of one or more products in a period.
 #[derive(Default, Encode, Decode)]
 struct Turnover {
     category: u64,
     units: u64,
     sales: u64,
-    /// Hashes of up to 20 buyers, which are enough to tell whether any union has 20.
+    /// Hashes of up to 20 buyers, which is enough to tell whether any sum of turnovers has 20
+    /// distinct buyers.
     buyers: BTreeSet<u32>,
 }
 
@@ -71,6 +75,7 @@ impl Turnover {
     }
 }
 
+/// One reporting period of a provider, with its total sales.
 #[derive(Default, Encode, Decode)]
 struct Edition {
     from_ms: u64,
@@ -91,7 +96,7 @@ pub struct ProviderReport {
     pub bought: Option<Detail>,
 }
 
-/// The sales to at least 20 buyers, summed from parts that are rounded to two digits.
+/// The sales to at least 20 buyers, summed from parts that are rounded to two significant digits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ReportRow {
@@ -106,7 +111,8 @@ pub struct ReportRow {
     pub sales: u64,
 }
 
-/// Returns the position of a provider's period, newest first. Its last 32 bits are free.
+/// Returns the position of a provider's period, newest first. The low 32 bits are left free for a
+/// product or member id.
 fn edition(provider: u32, until_ms: u64) -> u128 {
     position(provider, u128::from(!until_ms) << 32).0
 }
@@ -123,6 +129,7 @@ pub(super) fn offer(context: &mut Context<'_, '_>, prices: ReportPrices) -> Outc
         is_rising,
         "a finer level costs at least as much as a coarser one",
     )?;
+
     context.put(
         &PROVIDERS,
         &Position(id.into()),
@@ -138,6 +145,7 @@ fn admitted(state: &impl Source, account: &AccountId) -> Read<Option<Member>> {
     else {
         return Ok(None);
     };
+
     Ok(state
         .entry(&DATA_PROVIDERS, &Position(member.id.into()))?
         .map(|_| member))
@@ -159,7 +167,8 @@ pub(super) fn share_sales(
     Ok(())
 }
 
-/// Schedules the tally of an order that closes, because a long order needs the work of a whole action for it.
+/// Schedules the tally of a closing order, if its shop shares its sales. The tally is a separate
+/// action, because a long order needs the work limit of a whole action.
 pub(super) fn closed(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -181,6 +190,7 @@ pub(super) fn closed(
     }
 }
 
+/// Adds a closed order to the provider's current edition.
 pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, buyer: AccountId) {
     let length_ms = context.parameter(&PROVIDER_PERIOD).saturating_mul(1000);
     let until_ms = period_end(context.time.0, length_ms);
@@ -196,6 +206,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
             ..Edition::default()
         }
     });
+
     let buyer = u128::from_be_bytes((at, buyer).suffix()) as u32;
     let lines = context
         .get(&LINES, &Position(order.into()))
@@ -203,6 +214,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
     let charges = context
         .get(&CHARGES, &Position(order.into()))
         .unwrap_or_default();
+
     for (line, paid) in lines
         .iter()
         .zip(charges.shares(&lines, Line::kept))
@@ -226,6 +238,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
                 context.get(&TALLIES, &Position(at)).unwrap_or_default(),
             ),
         };
+
         let sold = Turnover {
             category: 0,
             units: line.kept().into(),
@@ -236,6 +249,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
         edition.total.add(&sold);
         context.put(&TALLIES, &key, &tally);
     }
+
     context.put(&EDITIONS, &Position(at), &edition);
 }
 
@@ -243,6 +257,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, bu
 pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
     let tallies = context.scan(&TALLIES, within(at), PAGE);
     let licences = context.scan(&LICENCES, within(at), PAGE);
+
     context.delete(&EDITIONS, &Position(at));
     tallies
         .iter()
@@ -250,6 +265,7 @@ pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
     licences
         .iter()
         .for_each(|(key, _)| context.delete(&LICENCES, key));
+
     if tallies.len().max(licences.len()) == PAGE {
         context.schedule(context.time, encode(&Due::DropEdition(at)));
     }
@@ -268,6 +284,7 @@ pub(super) fn buy(
         buyer.status == Status::Active,
         members::Error::MemberNotActive,
     )?;
+
     let id = provider(context, seller)?.id;
     let prices = context
         .get(&PROVIDERS, &Position(id.into()))
@@ -278,6 +295,7 @@ pub(super) fn buy(
         .get(&EDITIONS, &Position(at))
         .is_some_and(|found| found.total.is_group());
     ensure(has_group && until_ms <= context.time.0, Error::NoReport)?;
+
     let key = Position(at | u128::from(buyer.id));
     let paid = match context.get(&LICENCES, &key) {
         Some((owned, _)) if owned >= detail => return Ok(()),
@@ -286,11 +304,13 @@ pub(super) fn buy(
     let price = prices.of(detail).saturating_sub(paid);
     ensure(price <= limit, Error::TermsChanged)?;
     context.put(&LICENCES, &key, &(detail, add(paid, price)?));
+
     let payer = context.sender;
     let fee = share(context, price, &FEE);
     let proceeds = price.saturating_sub(fee);
     pay(context, &payer, seller, point(context)?, proceeds)?;
     pay_income(context, &payer, None, fee)?;
+
     growth::book(
         context,
         [
@@ -342,13 +362,14 @@ pub(super) fn reports(
             bought: bought(state, at.0, member)?,
         })
     };
+
     all.into_iter()
         .filter(|(_, found)| found.total.is_group())
         .map(report)
         .collect()
 }
 
-/// Sales by category and product. A 0 stands for all others.
+/// Sales by category and product. A key of 0 stands for all other categories or products.
 type Cells = BTreeMap<(u64, u32), Turnover>;
 
 fn two_digits(figure: u64) -> u64 {
@@ -381,6 +402,7 @@ pub(super) fn read(
     if bought(state, at, member)? < Some(detail) || state.get(&EDITIONS, &Position(at))?.is_none() {
         return Ok(None);
     }
+
     let tallies = state.scan(
         &TALLIES,
         within(at),
@@ -391,6 +413,9 @@ pub(super) fn read(
             .into_iter()
             .map(|(key, tally)| ((tally.category, key.0 as u32), tally)),
     );
+
+    // A cell with too few buyers is merged into the rest of its category, then into the rest of the
+    // market, and is dropped if it is still too small.
     cells = regroup(
         cells,
         |key, cell| if cell.is_group() { key } else { (key.0, 0) },
@@ -400,16 +425,20 @@ pub(super) fn read(
         |key, cell| if cell.is_group() { key } else { (0, 0) },
     );
     cells.retain(|_, cell| cell.is_group());
-    // Exact figures could be subtracted from those of a market report.
+
+    // Round the figures, because exact figures could be subtracted from a market report to reveal a
+    // smaller group.
     cells
         .values_mut()
         .flat_map(|cell| [&mut cell.units, &mut cell.sales])
         .for_each(|figure| *figure = two_digits(*figure));
+
     cells = regroup(cells, |key, _| match detail {
         Detail::Market => (0, 0),
         Detail::Category => (key.0, 0),
         Detail::Product => key,
     });
+
     let mut rows = Vec::new();
     for ((category, product), Turnover { units, sales, .. }) in cells {
         let category = state
@@ -425,6 +454,7 @@ pub(super) fn read(
             sales,
         });
     }
+
     rows.sort_by_key(|row| std::cmp::Reverse(row.sales));
     Ok(Some(rows))
 }

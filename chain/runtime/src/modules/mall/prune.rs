@@ -19,6 +19,8 @@ pub(super) fn schedule(context: &mut Context<'_, '_>, order: u64) {
     }
 }
 
+/// Records the customers of one batch of orders from before protocol 4, schedules the pruning of
+/// the finished orders, and schedules the next batch.
 pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
     let page = context.scan(&ORDERS, from.into()..=u64::MAX.into(), BATCH);
     for (_, order) in &page {
@@ -31,6 +33,7 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
             schedule(context, order.id);
         }
     }
+
     if let Some((_, last)) = page.last().filter(|_| page.len() == BATCH) {
         context.schedule(
             context.time,
@@ -46,6 +49,7 @@ pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         return Ok(());
     };
     let shop = members::member(context, &order.merchant)?.id;
+
     context.delete(&ORDERS, &at);
     context.delete(&LINES, &at);
     context.delete(&CHARGES, &at);
@@ -54,6 +58,7 @@ pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         context.delete(&LATE_REFUNDS, &at);
         context.delete(&COUPON_MINIMUMS, &at);
     }
+
     trust::pruned(context, shop, order.buyer)?;
     context.delete(&PURCHASES, &of_buyer(&order.buyer, id));
     context.delete(&SHOP_ORDERS, &of_shop(shop, id));

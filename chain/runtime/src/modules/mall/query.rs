@@ -48,7 +48,7 @@ pub struct OrderDetails {
 }
 
 impl OrderDetails {
-    /// Returns the charges, also of an order from before protocol 4.
+    /// Returns the charges, deriving them from the total for an order from before protocol 4.
     pub fn charges(&self) -> Charges {
         self.charges
             .clone()
@@ -131,7 +131,7 @@ pub enum Query {
         choices: Choices,
         at_ms: u64,
     },
-    /// Up to 256 coupons of a shop, after the one with a code.
+    /// Up to 256 coupons of a shop, following the coupon whose code is `after`.
     Coupons {
         merchant: AccountId,
         after: Option<String>,
@@ -364,7 +364,7 @@ impl ModuleQuery for Query {
     }
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
-        // No member has the id 0, and no order the number 0.
+        // 0 is neither a member id nor an order number, so it matches nothing.
         let member = |merchant| {
             Ok::<_, StateError>(
                 state
@@ -378,6 +378,7 @@ impl ModuleQuery for Query {
                 0,
             ]
         };
+
         Ok(match self {
             Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
             Self::Product { id, at_ms } => {
@@ -402,6 +403,7 @@ impl ModuleQuery for Query {
                     positions(member(merchant)?, from.into()),
                     PAGE,
                 )?;
+
                 let mut shelf = Shelf::new(state, at_ms);
                 let all = ids
                     .into_iter()

@@ -1,4 +1,4 @@
-//! A shop's refunds of a part of an order, and what a return gets back after them. Needs protocol 5.
+//! Partial refunds of orders, and their effect on later returns. Needs protocol 5.
 
 use super::charges::Charges;
 use super::error::Error;
@@ -126,7 +126,8 @@ impl Escrow<'_, '_, '_> {
         }
 
         let units = self.select(refund, self.order.refunded)?;
-        // Otherwise a shop could take goods out of the order, and their price with them, without the buyer.
+        // Without this check, a shop could remove goods from the order and keep their price,
+        // without the buyer's consent.
         let price = self.charges.price_after(&self.lines, self.order.refunded);
         require(
             self.context,

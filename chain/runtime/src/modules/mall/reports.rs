@@ -26,8 +26,9 @@ const PERIODS: Table<Position, (u64, u64)> = Table::new(MALL_MODULE, "periods");
 /// The reports that merchants have bought, by the end of their period.
 const OWNED: Table<(AccountId, u64), ()> = Table::new(MALL_MODULE, "owned-reports");
 
-/// Maximum number of reports in a list, and of groups in a report.
+/// Maximum number of reports in a list.
 const MAX_REPORTS: usize = 52;
+/// Maximum number of groups in a report.
 const MAX_GROUPS: usize = 4096;
 
 #[derive(Default, Encode, Decode)]
@@ -71,7 +72,7 @@ fn group_key(until_ms: u64, category: u64) -> u128 {
     u128::from(until_ms) << 64 | u128::from(category)
 }
 
-/// Adds the lines of an order that closes.
+/// Adds the lines of a closing order to the totals of the current period.
 pub(super) fn count(
     context: &mut Context<'_, '_>,
     buyer: &AccountId,
@@ -80,6 +81,7 @@ pub(super) fn count(
 ) {
     let length_ms = context.parameter(&REPORT_PERIOD).saturating_mul(1000);
     let until_ms = period_end(context.time.0, length_ms);
+
     let mut categories = BTreeMap::<u64, (u64, u64)>::new();
     for (line, paid) in lines
         .iter()
@@ -90,12 +92,14 @@ pub(super) fn count(
         *units = units.saturating_add(line.kept().into());
         *sales = sales.saturating_add(paid);
     }
+
     let mut has_group = false;
     for (category, (units, sales)) in categories {
         let at = group_key(until_ms, category);
         let mut totals = context.get(&TOTALS, &Position(at)).unwrap_or_default();
         totals.units = totals.units.saturating_add(units);
         totals.sales = totals.sales.saturating_add(sales);
+
         if context.get(&COUNTED, &(at, *buyer)).is_none() {
             context.put(&COUNTED, &(at, *buyer), &());
             totals.buyers = totals.buyers.saturating_add(1);
@@ -106,6 +110,7 @@ pub(super) fn count(
         }
         context.put(&TOTALS, &Position(at), &totals);
     }
+
     if has_group {
         context.put(
             &PERIODS,
@@ -129,12 +134,14 @@ pub(super) fn buy(
         .get(&PERIODS, &Position((!until_ms).into()))
         .filter(|_| until_ms <= context.time.0)
         .ok_or(Error::NoReport)?;
+
     let price = if context.get(&OWNED, &key).is_some() {
         0
     } else {
         context.parameter(&REPORT_PRICE)
     };
     ensure(price <= limit, Error::TermsChanged)?;
+
     context.put(&OWNED, &key, &());
     growth::book(context, [(merchant.account, Heading::ReportsBought, price)])?;
     pay_income(context, &payer, None, price)
@@ -155,6 +162,7 @@ pub(super) fn list(
             is_bought: state.get(&OWNED, &(merchant, until_ms))?.is_some(),
         })
     };
+
     page(
         state,
         &PERIODS,
@@ -175,6 +183,7 @@ pub(super) fn read(
     if state.get(&OWNED, &(merchant, until_ms))?.is_none() {
         return Ok(None);
     }
+
     let mut groups = Vec::new();
     for (at, ()) in state.scan(
         &GROUPS,
@@ -200,6 +209,7 @@ pub(super) fn read(
             },
         ));
     }
+
     groups.sort_by_key(|group| std::cmp::Reverse(group.sales));
     Ok(Some(groups))
 }

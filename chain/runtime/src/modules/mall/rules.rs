@@ -1,4 +1,4 @@
-//! The mall's parameters and limits.
+//! The mall's fixed limits, and the boundaries of its periods.
 
 use crate::modules::prelude::*;
 
@@ -22,7 +22,7 @@ pub const MAX_IMAGES: usize = 4;
 pub const DEFAULT_RETURN_DAYS: u16 = 7;
 /// The longest return period.
 pub const MAX_RETURN_DAYS: u16 = 365;
-/// The fewest different buyers for which a market report shows a category.
+/// Minimum number of distinct buyers for a market report to show a category.
 pub const MIN_GROUP: u32 = 20;
 /// Number of products or orders in the response to a query.
 pub const PAGE_SIZE: usize = 24;

@@ -38,6 +38,7 @@ pub(super) fn is_trading(
     else {
         return Ok(false);
     };
+
     let deposit = state.get(&DEPOSITS, &Position(member.id.into()))?;
     Ok(shop.is_open
         && shop.stake >= state.module_parameter(&STAKE)?.0
@@ -52,6 +53,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
         terms.referral_bps <= 5000,
         "a referral commission is at most 50%",
     )?;
+
     let bucket = &terms.address_bucket;
     let is_name = bucket.len() <= 64
         && bucket
@@ -65,6 +67,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
     if terms.earn > 0 {
         program(context, &merchant)?;
     }
+
     let (staked, ratings) =
         load(context, &merchant).map_or((0, Ratings::default()), |shop| (shop.stake, shop.ratings));
     let stake = staked.max(context.parameter(&STAKE));
@@ -76,6 +79,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
         point(context)?,
         stake.saturating_sub(staked),
     )?;
+
     context.put(
         &SHOPS,
         &merchant,
@@ -125,7 +129,7 @@ pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
     Ok(())
 }
 
-/// Pays part of a shop's stake as income.
+/// Takes a penalty from a shop's stake, and pays it as platform income.
 pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
     let shop = load(context, merchant)?;
     let pot = context.pot(STAKES);
@@ -149,14 +153,16 @@ pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, unit
     pay_income(context, &pot, None, units)
 }
 
-/// Gives a shop its new address key. Without one, a shop that takes addresses closes until it opens again.
+/// Sets a shop's new address key. If the notice has no key, a shop that takes addresses is closed
+/// until its merchant reopens it.
 pub(super) fn replace_key(context: &mut Context<'_, '_>, notice: &crate::keys::KeyReplaced) {
     let Ok(mut shop) = load(context, &notice.account) else {
         return;
     };
+
     shop.terms.address_key = notice.address_key.unwrap_or_default();
     shop.is_open &= notice.address_key.is_some() || shop.terms.address_bucket.is_empty();
-    // The terms may be those of a thief.
+    // Close the shop of a suspended merchant, because a thief may have set its terms.
     shop.is_open &= !members::is_suspended(context, &notice.account);
     context.put(&SHOPS, &notice.account, &shop);
 }

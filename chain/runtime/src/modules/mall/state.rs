@@ -29,7 +29,7 @@ pub struct Terms {
     /// The X25519 key to which buyers encrypt their addresses.
     #[serde(with = "Hexadecimal")]
     pub address_key: [u8; 32],
-    /// The bucket in which buyers store them. It is empty if the shop does not deliver.
+    /// The bucket in which buyers store their addresses. Empty if the shop does not deliver.
     pub address_bucket: String,
     /// A referrer's share of a closed order, in basis points.
     pub referral_bps: u16,
@@ -122,7 +122,7 @@ pub struct Product {
     pub details: Details,
     /// The SKUs of its listed variants.
     pub skus: Vec<String>,
-    /// What buyers think of it.
+    /// The buyers' ratings.
     pub ratings: Ratings,
 }
 
@@ -169,7 +169,8 @@ impl Stock {
         }
     }
 
-    /// Uses the units that have become available for the reservations that lack theirs.
+    /// Writes off newly available units against the reserved units that the last count found
+    /// missing.
     pub(super) fn cover_missing(
         &mut self,
         context: &mut Context<'_, '_>,

@@ -23,7 +23,8 @@ const MAX_RETURNS: usize = 8;
 pub enum Party {
     /// The account that placed the order.
     Buyer,
-    /// The merchant, or its staff: `finance` for a return, and otherwise `till`.
+    /// The merchant or its staff. Staff need the `finance` right for refunds and returns, and the
+    /// `till` right otherwise.
     Merchant,
     /// An active arbiter that is not the buyer, the merchant or the referrer.
     Arbiter,
@@ -100,8 +101,10 @@ impl Escrow<'_, '_, '_> {
         let order = &self.order;
         let sender = context.sender;
         let state = format!("{:?}", order.state).to_ascii_lowercase();
+
         let is_staff = |right| members::authorize(context, &order.merchant, right).is_ok();
-        // A staff post does not disqualify an arbiter, because a merchant can give one to any account.
+        // Being on the merchant's staff does not disqualify an arbiter, because a merchant can add
+        // any account to its staff.
         let is_arbiter = order.entered_ms(Disputed).is_some()
             && ![Some(order.buyer), Some(order.merchant), order.referrer].contains(&Some(sender))
             && self
@@ -109,7 +112,8 @@ impl Escrow<'_, '_, '_> {
                 .second_level
                 .is_none_or(|(account, _)| account != sender)
             && members::active(context, &sender, Role::Arbiter).is_ok();
-        // A simulation must not reveal the order's state to anyone else.
+
+        // Reject outsiders first, so that they cannot learn the order's state by simulating a step.
         if !(sender == order.buyer
             || is_arbiter
             || is_staff(Right::Till)
@@ -117,6 +121,7 @@ impl Escrow<'_, '_, '_> {
         {
             return Err(Error::NotParty.into());
         }
+
         let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
         let is_known =
             context.is_active(Rule::RefundsWithoutReturn) || !is_refund || order.state == Returning;
@@ -140,6 +145,7 @@ impl Escrow<'_, '_, '_> {
                 ),
             ));
         };
+
         // A member of staff that buys from the shop must not decide on its own order.
         let acts_for_shop = |right| sender != order.buyer && is_staff(right);
         let (may, who) = match party {
@@ -160,6 +166,7 @@ impl Escrow<'_, '_, '_> {
                 format!("order {} is {state}, so only {who} may do this", order.id),
             ));
         }
+
         // The default outcome can wait behind other scheduled actions, but the deadline still holds.
         if !is_paused
             && order
@@ -189,6 +196,7 @@ impl Escrow<'_, '_, '_> {
             returns < MAX_RETURNS,
             "an order has at most 8 returns",
         )?;
+
         let mut requested = if units.is_empty() {
             None
         } else {
@@ -213,6 +221,7 @@ impl Escrow<'_, '_, '_> {
                 return Err(context.reject(Error::NotReturnable.into(), reason));
             }
         }
+
         match requested.and_then(|mut rest| rest.pop_first()) {
             Some((sku, _)) => Err(context.reject(
                 Error::NotReturnable.into(),
@@ -228,10 +237,13 @@ impl Escrow<'_, '_, '_> {
         if self.lines.iter().all(|line| line.kept() == 0) {
             return self.close(String::new());
         }
+
         self.receive();
         Ok(())
     }
 
+    /// Applies an arbiter's penalty and refund, and records the lost dispute for the loser's credit
+    /// rating.
     fn rule(&mut self, refund: u64, penalty: u64) -> Outcome {
         let kept = self.order.kept();
         let rule = format!(
@@ -240,6 +252,7 @@ impl Escrow<'_, '_, '_> {
         );
         require(self.context, refund.max(penalty) <= kept, &rule)?;
         shops::penalise(self.context, &self.order.merchant, penalty)?;
+
         let disputed = Some(self.pending_refund())
             .filter(|units| *units > 0)
             .unwrap_or(kept);
@@ -255,6 +268,7 @@ impl Escrow<'_, '_, '_> {
                 &mut conduct.lost_disputes
             });
         }
+
         self.refund(refund)
     }
 
@@ -270,6 +284,7 @@ impl Escrow<'_, '_, '_> {
             (1..=5).contains(&stars),
             "a rating has 1 to 5 stars",
         )?;
+
         let Some(id) = lines
             .iter()
             .find(|line| line.sku == sku)
@@ -282,6 +297,7 @@ impl Escrow<'_, '_, '_> {
         for line in lines.iter_mut().filter(|line| line.product == id) {
             ensure(line.stars.replace(stars).is_none(), Error::AlreadyRated)?;
         }
+
         let mut product = catalogue::product(context, id)?;
         let shop = shops::load(context, &order.merchant)?;
         product.ratings = product.ratings.with(stars);
@@ -300,6 +316,7 @@ impl Escrow<'_, '_, '_> {
 
 pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Outcome {
     let mut escrow = Escrow::load(context, order, |escrow| escrow.authorize(&step))?;
+
     let note = step.note().to_string();
     let is_optional = !matches!(step, Step::Dispute { .. } | Step::Rule { .. });
     let rule = "a reason or a tracking number has 1 to 256 bytes, on one line";
@@ -308,6 +325,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
         is_optional && note.is_empty() || is_text(&note, MAX_MEMO),
         rule,
     )?;
+
     let has_return = escrow.lines.iter().any(|line| line.returning > 0);
     match step {
         Step::Accept | Step::Ship { .. }
@@ -350,6 +368,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
                     .iter_mut()
                     .for_each(|line| line.returning = line.kept());
             }
+
             let value = escrow.pending_refund();
             members::spend(escrow.context, &escrow.order.merchant, value)?;
             if restock {
@@ -358,6 +377,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
                     |stock, units| shift(&mut stock.sold, &mut stock.available, units),
                 )?;
             }
+
             escrow.complete_return()?;
         }
         Step::Dispute { .. } => escrow.wait(Disputed, &ARBITRATION, note),
@@ -370,6 +390,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
         Step::Close => escrow.close(note)?,
         Step::Rate { sku, stars } => escrow.rate(&sku, stars)?,
     }
+
     escrow.save();
     Ok(())
 }
@@ -383,7 +404,7 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
         Disputed if escrow.is_paused() => escrow.extend(&ARBITRATION),
         Shipped | Received if escrow.is_paused() => return Err(Fault::Suspended.into()),
         Shipped => escrow.receive(),
-        // A frozen shop could not object, so an arbiter gets the chance.
+        // A frozen shop could not dispute the return, so an arbiter gets to decide.
         Returning if escrow.context.is_suspended(&escrow.order.merchant) => {
             escrow.wait(Disputed, &ARBITRATION, "the shop is suspended".into())
         }
@@ -395,6 +416,7 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
         Received | Disputed => escrow.close(String::new())?,
         _ => return Err(Error::WrongState.into()),
     }
+
     escrow.save();
     Ok(())
 }

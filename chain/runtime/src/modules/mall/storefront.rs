@@ -28,7 +28,7 @@ pub struct OfferedVariant {
     pub sku: String,
     /// The id of its product.
     pub product: u32,
-    /// What sets it apart. It may be empty.
+    /// What distinguishes the variant. May be empty.
     pub name: String,
     /// The price of one unit, in units of POINT. The queries `variants` and `catalogue` ignore a sale.
     #[serde(with = "Decimal")]
@@ -37,7 +37,8 @@ pub struct OfferedVariant {
     pub limit: Option<u32>,
     /// The product's return period.
     pub return_days: u16,
-    /// The units that can be ordered, with the delivery method that has the most. In a catalogue, the main stock's.
+    /// The units that can be ordered with the best-stocked delivery method. In a catalogue, the
+    /// available units of the main stock.
     pub available: u64,
     /// All counts of the main stock. Only the merchant's own catalogue has them.
     pub stock: Option<Stock>,
@@ -58,7 +59,8 @@ pub struct Offer {
     pub bid: Option<u64>,
 }
 
-/// The published ranking function. Search shows the highest score first, and of equal scores the older product.
+/// The published ranking function. Search shows the highest score first, and the older product
+/// first on a tie.
 pub fn score(ratings: Ratings, bid: u64) -> u128 {
     u128::from(ratings.score()).saturating_mul(u128::from(bid).saturating_add(1))
 }
@@ -90,7 +92,7 @@ pub struct Results {
     pub next: Option<u64>,
 }
 
-/// Without a time, the variant has its list price.
+/// Returns a listed variant, priced at `at_ms`, or at its list price if `at_ms` is `None`.
 pub(super) fn variant(
     state: Reader<'_>,
     key: (AccountId, String),
@@ -101,6 +103,7 @@ pub(super) fn variant(
     let Some(item) = state.get(&ITEMS, &key)?.filter(|item| item.is_listed) else {
         return Ok(None);
     };
+
     let Extras { sale, is_service } = state.get(&EXTRAS, &key)?.unwrap_or_default();
     let mut available = 0;
     for location in if is_service {
@@ -116,6 +119,7 @@ pub(super) fn variant(
         .available
         .max(available);
     }
+
     let Item {
         product,
         name,
@@ -134,6 +138,7 @@ pub(super) fn variant(
         .price_at(at_ms)
     });
     let stock = with_stock.then_some(stock);
+
     Ok(Some(OfferedVariant {
         sku: key.1,
         product,
@@ -146,7 +151,7 @@ pub(super) fn variant(
     }))
 }
 
-/// Reads products, and checks each shop only once.
+/// Reads products as offers, and caches whether each shop is trading.
 pub(super) struct Shelf<'a> {
     state: Reader<'a>,
     at_ms: u64,
@@ -166,6 +171,7 @@ impl<'a> Shelf<'a> {
         let Some(product) = self.state.get(&PRODUCTS, &Position(id.into()))? else {
             return Ok(None);
         };
+
         let keys = product
             .skus
             .iter()
@@ -179,6 +185,7 @@ impl<'a> Shelf<'a> {
         let variants =
             keys.filter_map(|key| variant(self.state, key, &policy, at_ms, with_stock).transpose());
         let variants = variants.collect::<Result<Vec<_>, _>>()?;
+
         let is_trading = match self.is_trading.entry(product.merchant) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(new) => *new.insert(shops::is_trading(
@@ -187,6 +194,7 @@ impl<'a> Shelf<'a> {
                 self.at_ms,
             )?),
         };
+
         Ok(Some(Offer {
             is_for_sale: is_trading && !variants.is_empty(),
             product,
@@ -208,6 +216,7 @@ pub(super) fn advertised(
         .collect::<Result<Vec<_>, _>>()?
         .concat();
     bids.sort_by_key(|bid| Reverse(bid.units));
+
     let mut offers = Vec::<Offer>::new();
     let mut shelf = Shelf::new(state, at_ms);
     for bid in bids {
@@ -234,6 +243,7 @@ impl Search {
             .category
             .as_ref()
             .map(|name| category_term(&String::from_iter(name.chars().take(MAX_TEXT))));
+
         let targets = Vec::from_iter(keywords(&self.text).into_iter().map(Target::Keyword));
         let mut offers = advertised(state, &targets, self.at_ms)?;
         offers.retain(|Offer { product, .. }| {
@@ -249,8 +259,10 @@ impl Search {
             )
         });
         offers.truncate(PAGE_SIZE / 2);
+        // Paid places appear only on the first page, but their products are skipped on every page.
         let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
         offers.retain(|_| self.from.is_none());
+
         let clauses = clauses(&self.text, category, self.merchant);
         let mut shelf = Shelf::new(state, self.at_ms);
         let mut next = self.from.or(Some(0));
@@ -258,6 +270,7 @@ impl Search {
             let Some(from) = next else { break };
             let ranks = index.find(&clauses, from, PAGE_SIZE + 1)?;
             next = ranks.get(PAGE_SIZE).map(|last| last.saturating_add(1));
+
             for rank in ranks
                 .into_iter()
                 .filter(|rank| !paid.contains(&(*rank as u32)))

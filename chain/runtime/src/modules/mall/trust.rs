@@ -13,8 +13,9 @@ const BLOCKED: Table<(u32, AccountId), ()> = Table::new(MALL_MODULE, "blocked");
 pub(super) const OF_BUYERS: Table<AccountId, Conduct> = Table::new(MALL_MODULE, "buyer-conduct");
 pub(super) const OF_SHOPS: Table<AccountId, Conduct> = Table::new(MALL_MODULE, "shop-conduct");
 
-/// An order raises ratings only if this many units of POINT were kept, and only this often per buyer and shop.
+/// Minimum units of POINT, after refunds, for an order to raise credit ratings.
 const MIN_KEPT: u64 = 10_000;
+/// Maximum number of orders per buyer and shop that raise credit ratings.
 const MAX_PER_PAIR: u8 = 3;
 
 /// What a party has done in the mall.
@@ -39,17 +40,18 @@ pub struct CreditRating {
     pub score: u64,
     /// The orders and disputes.
     pub conduct: Conduct,
-    /// Of a merchant's last twelve statements, those that closed with the required deposit.
+    /// How many of a merchant's last twelve statements closed with the required deposit.
     pub covered_periods: u64,
-    /// Those that closed with a shortfall.
+    /// How many of a merchant's last twelve statements closed with a shortfall.
     pub short_periods: u64,
 }
 
 impl CreditRating {
-    /// The published formula.
+    /// Computes a rating with the published formula.
     fn new(conduct: Conduct, shortfalls: &[bool]) -> Self {
         let short_periods = shortfalls.iter().filter(|is_short| **is_short).count() as u64;
         let covered_periods = (shortfalls.len() as u64).saturating_sub(short_periods);
+
         let good = conduct
             .closed
             .saturating_add(covered_periods)
@@ -63,6 +65,7 @@ impl CreditRating {
             .iter()
             .map(|(count, weight)| count.saturating_mul(*weight))
             .fold(5, u64::saturating_add);
+
         Self {
             score: portion(100, good, good.saturating_add(bad)),
             conduct,
@@ -109,6 +112,7 @@ struct Patron {
     orders: u64,
     /// The orders that are not pruned.
     retained: u64,
+    /// Number of orders that have raised credit ratings, up to `MAX_PER_PAIR`.
     credited: u8,
     spent: u64,
     last_order: u64,
@@ -128,7 +132,7 @@ pub struct ShopCustomer {
     pub spent: u64,
     /// The number of its newest order.
     pub last_order: u64,
-    /// When that was placed, in milliseconds since the Unix epoch.
+    /// When the newest order was placed, in milliseconds since the Unix epoch.
     pub last_ms: u64,
     /// The score of its credit rating, over all shops.
     pub score: u64,
@@ -158,7 +162,7 @@ pub(super) fn check_not_blocked(
     )
 }
 
-/// Blocks or unblocks a customer, with the pseudonym of its last order.
+/// Blocks or unblocks both a customer's account and the pseudonym of its last order.
 pub(super) fn block(
     context: &mut Context<'_, '_>,
     shop: u32,
@@ -199,6 +203,7 @@ pub(super) fn placed(
         last_ms: 0,
     };
     let mut customer = context.get(&CUSTOMERS, &at).unwrap_or(new);
+
     customer.orders = customer.orders.saturating_add(1);
     customer.retained = customer.retained.saturating_add(1);
     if order.id > customer.last_order {
@@ -208,6 +213,7 @@ pub(super) fn placed(
             .entered_ms(OrderState::Placed)
             .unwrap_or(context.time.0);
     }
+
     context.put(&CUSTOMERS, &at, &customer);
     context.put(&CHARGES, &Position(order.id.into()), charges);
 }
@@ -217,6 +223,7 @@ pub(super) fn finished(context: &mut Context<'_, '_>, shop: u32, order: &Order) 
     let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
         return;
     };
+
     let was = |state| order.entered_ms(state).is_some();
     customer.spent = customer.spent.saturating_add(order.kept());
     if order.kept() >= MIN_KEPT && !was(OrderState::Disputed) && customer.credited < MAX_PER_PAIR {
@@ -228,15 +235,18 @@ pub(super) fn finished(context: &mut Context<'_, '_>, shop: u32, order: &Order) 
             &mut conduct.closed
         });
     }
+
     if was(OrderState::Accepted) && was(OrderState::Expired) {
         count(context, &OF_SHOPS, &order.merchant, |conduct| {
             &mut conduct.unshipped
         });
     }
+
     context.put(&CUSTOMERS, &at, &customer);
 }
 
-/// Returns an order's charges. An order from before protocol 4 is recorded by the first call.
+/// Returns an order's charges. For an order from before protocol 4, the first call stores its
+/// charges and records its customer.
 pub(super) fn adopt(context: &mut Context<'_, '_>, shop: u32, order: &Order) -> Charges {
     context
         .get(&CHARGES, &Position(order.id.into()))
@@ -250,12 +260,14 @@ pub(super) fn adopt(context: &mut Context<'_, '_>, shop: u32, order: &Order) -> 
         })
 }
 
-/// Removes a customer with its last order, unless it is blocked.
+/// Counts a pruned order. Removes the customer once all its orders are pruned, unless it is
+/// blocked.
 pub(super) fn pruned(context: &mut Context<'_, '_>, shop: u32, buyer: AccountId) -> Outcome {
     let at = position_of(shop, &buyer);
     let Some(mut customer) = context.get(&CUSTOMERS, &at) else {
         return Ok(());
     };
+
     customer.retained = customer.retained.saturating_sub(1);
     match customer.retained > 0 || is_blocked(context, shop, buyer, customer.person)? {
         true => context.put(&CUSTOMERS, &at, &customer),

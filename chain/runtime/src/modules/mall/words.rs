@@ -6,6 +6,7 @@
 /// The letters from U+00E0 to U+00FF without their accents.
 const LATIN: &str = "aaaaaaæceeeeiiiiðnooooo÷ouuuuyþy";
 
+/// Lowercases Latin, Greek and Cyrillic letters, and strips Latin-1 accents.
 fn fold(letter: char) -> char {
     let shifted = |by: u32| char::from_u32(u32::from(letter).saturating_add(by)).unwrap_or(letter);
     let lower = match letter {
@@ -42,6 +43,7 @@ pub fn words(text: &str) -> Vec<String> {
             _ => spaced.push(fold(letter)),
         }
     }
+
     let is_stem = |stem: &&str| stem.len() > 2 && !stem.ends_with('s');
     let singular = |word: &str| {
         word.strip_suffix('s')

@@ -16,12 +16,14 @@ fn only_the_council_spends_the_treasury_and_replaces_the_committee() {
         keys: vec![public(18)],
         threshold: 1,
     });
+
     for act in [spend, replace] {
         assert_eq!(
             [ALICE, COUNCIL].map(|who| chain.code(who, act.body())),
             [24, 0]
         );
     }
+
     assert_eq!(
         (chain.has(BOB, POINT), chain.held(&treasury(), POINT)),
         (FUNDS + 30, 20)
@@ -59,6 +61,7 @@ fn an_issuer_names_its_asset_once_and_issues_once_per_reference() {
         .body(),
     );
     let asset = AssetId(WMALL.0 + 1);
+
     let name = |symbol: &str| {
         issuers::Act::SetSymbol {
             asset,
@@ -68,6 +71,7 @@ fn an_issuer_names_its_asset_once_and_issues_once_per_reference() {
     };
     chain.ok(0, name("PTS"));
     assert_eq!(chain.code(0, name("OTHER")), 601);
+
     let note = payments::Note {
         memo: "茶".into(),
         reference: "gift".into(),

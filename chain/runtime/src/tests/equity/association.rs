@@ -34,6 +34,7 @@ impl Chain {
             let before = self.seats();
             self.answer(running);
             [HOUR, 1].into_iter().for_each(|ms| self.pass(ms));
+
             let after = self.seats();
             let kept = before.iter().filter(|who| after.contains(who)).count();
             assert!(
@@ -44,6 +45,7 @@ impl Chain {
         self.seats()
     }
 
+    /// Returns evidence that validator `who` signed two conflicting commit votes.
     fn equivocation(&self, who: u8) -> Body {
         let keys = Reader(&self.state).seats().unwrap().keys;
         let seat = Seat(keys.iter().position(|key| *key == public(who)).unwrap() as u16);
@@ -59,6 +61,7 @@ impl Chain {
             }
             .sign(&self.id, seat, &Ed25519Signer(key(who)))
         });
+
         crate::duties::Act::Evidence(
             Evidence {
                 seat,
@@ -90,6 +93,7 @@ proptest! {
         let incumbent = |key: [u8; 32]| Incumbent { key, is_present: key[0] >= absent, is_unfit: key[0] < absent };
         let mut current = Vec::from_iter((0..seats).map(|who| incumbent([who; 32])));
         let winners = Vec::from_iter(winners.into_iter().map(|who| [who; 32]));
+
         for step in 0.. {
             let Some(next) = next_seats(&current, &winners, size) else { break };
             let kept = Vec::from_iter(current.iter().filter(|seat| next.contains(&seat.key)));
@@ -99,6 +103,7 @@ proptest! {
             prop_assert!(voting >= next.len() - (next.len() - 1) / 3, "a quorum must be known to run");
             current = next.into_iter().map(incumbent).collect();
         }
+
         prop_assert!(winners.iter().take(size).all(|key| current.iter().any(|seat| seat.key == *key)));
         prop_assert!(current.len() <= size && (current.len() == 4 || current.iter().all(|seat| !seat.is_unfit)));
     }
@@ -108,6 +113,7 @@ proptest! {
 fn splitting_a_holding_gains_no_weight() {
     let mut chain = Chain::listed(&[TEA, NOODLE, ALICE, BROKER]);
     assert_ne!(chain.code(ALICE, lock(100)), 0, "only members vote");
+
     [(TEA, 900), (NOODLE, 1600), (BROKER, 100)]
         .into_iter()
         .for_each(|(who, whole)| chain.ok(who, lock(whole)));
@@ -115,6 +121,7 @@ fn splitting_a_holding_gains_no_weight() {
         (chain.power(TEA).weight, chain.association().total_weight),
         (30, 80)
     );
+
     for who in [TEA, NOODLE] {
         chain.ok(
             COUNCIL,
@@ -125,6 +132,7 @@ fn splitting_a_holding_gains_no_weight() {
             .body(),
         );
     }
+
     chain.ok(COUNCIL, Gov::HandOver.body());
     chain.ok(BROKER, propose(Electorate::Weight, vec![]));
     [TEA, NOODLE, TEA]
@@ -142,6 +150,7 @@ fn splitting_a_holding_gains_no_weight() {
         (chain.has(TEA, WMALL), chain.power(TEA).weight),
         (before, 40)
     );
+
     chain.pass(9);
     assert_eq!(chain.has(TEA, WMALL), before + 900 * ONE_WMALL);
 
@@ -161,6 +170,7 @@ fn an_election_passes_over_an_absent_winner_and_an_offender_loses_its_seat() {
         chain.code(TEA, Gov::Stand(chain.node(NOODLE, 40)).body()),
         1604
     );
+
     (40..)
         .zip(MEMBERS)
         .for_each(|(node, who)| chain.ok(who, Gov::Stand(chain.node(who, node)).body()));
@@ -172,6 +182,7 @@ fn an_election_passes_over_an_absent_winner_and_an_offender_loses_its_seat() {
         [40, 39].map(|node| gov::may_follow(Reader(&chain.state), &public(node)).unwrap()),
         [true, false]
     );
+
     for (who, chosen) in [
         (TEA, &MEMBERS[5..]),
         (TEA, &MEMBERS[..]),
@@ -181,12 +192,14 @@ fn an_election_passes_over_an_absent_winner_and_an_offender_loses_its_seat() {
     }
     let votes = Vec::from_iter(chain.association().contenders.iter().map(|one| one.votes));
     assert_eq!(votes[4..], [632, 632, 316, 316, 316, 316]);
+
     let without_the_first = [20, 21, 22, 23, 41, 42, 43, 44, 45];
     assert_eq!(
         chain.rotate(&without_the_first),
         SEATS,
         "the election is still open"
     );
+
     chain.pass(7 * DAY);
     assert_eq!(chain.code(TEA, elect(&[TEA])), 1608);
     assert_eq!(chain.rotate(&without_the_first)[1..], [41, 42, 43, 44, 45]);
@@ -199,6 +212,7 @@ fn an_election_passes_over_an_absent_winner_and_an_offender_loses_its_seat() {
         (20_000 * ONE_WMALL, 80_000 * ONE_WMALL)
     );
     assert_eq!(chain.code(NOODLE, lock(0)), 1603);
+
     chain.ok(MAKER, Gov::Retire.body());
     assert_eq!(chain.rotate(&all), [40, 42, 43, 44]);
     assert_eq!(
@@ -240,6 +254,7 @@ fn after_the_handover_two_thirds_of_the_seats_decide_all_or_nothing() {
         units: 1,
     }
     .body();
+
     for body in [
         admit(18, Role::Merchant),
         set("gov.seats", 4),
@@ -247,6 +262,7 @@ fn after_the_handover_two_thirds_of_the_seats_decide_all_or_nothing() {
     ] {
         assert_eq!(chain.code(COUNCIL, body), 1600);
     }
+
     let seats = Decision::Membership {
         keys: SEATS.map(public).into(),
         joining: vec![],
@@ -255,6 +271,7 @@ fn after_the_handover_two_thirds_of_the_seats_decide_all_or_nothing() {
     for body in [spend, rekey, seats, transfer(1, 1), Gov::HandOver.body()] {
         assert_ne!(chain.code(20, propose(Electorate::Seats, vec![body])), 0);
     }
+
     let is_member = |chain: &Chain| {
         Reader(&chain.state)
             .get(&crate::members::MEMBERS, &account(18))
@@ -268,10 +285,12 @@ fn after_the_handover_two_thirds_of_the_seats_decide_all_or_nothing() {
         Stage::Failed
     );
     assert!(!is_member(&chain));
+
     assert_eq!(
         (chain.resolve(good, &SEATS[1..]), is_member(&chain)),
         (Stage::Executed, true)
     );
+
     chain.ok(TEA, propose(Electorate::Seats, vec![]));
     assert_eq!(
         (chain.proposal(4).deposit, chain.code(TEA, vote(4, true))),
@@ -289,6 +308,7 @@ fn after_the_handover_two_thirds_of_the_seats_decide_all_or_nothing() {
             vec![chain.upgrade(4, &SEATS[1..]).body()],
         ),
     );
+
     SEATS
         .into_iter()
         .for_each(|who| chain.ok(who, vote(5, true)));
@@ -316,12 +336,14 @@ fn a_community_proposal_needs_a_quorum_and_waits_for_its_delay() {
         })
         .body(),
     ];
+
     let before = chain.has(MAKER, WMALL);
     let codes = [0; 5].map(|_| chain.code(MAKER, propose(Electorate::Weight, measures.clone())));
     assert_eq!(
         (codes, chain.code(MAKER, vote(1, true))),
         ([0, 0, 0, 0, 1610], 1602)
     );
+
     let votes = [
         (TEA, 1, true),
         (NOODLE, 2, true),
@@ -342,6 +364,7 @@ fn a_community_proposal_needs_a_quorum_and_waits_for_its_delay() {
         (2000 * ONE_WMALL, 0)
     );
     assert_eq!(chain.code(TEA, vote(3, false)), 1611);
+
     chain.pass(2 * DAY);
     assert_eq!(
         (chain.proposal(3).stage, chain.has(18, POINT)),
@@ -365,6 +388,7 @@ fn a_rejoin_does_not_keep_a_seat() {
     chain.ok(TEA, elect(&[TEA]));
     chain.pass(7 * DAY);
     chain.answer(&[20, 21, 22, 23, 40]);
+
     chain.ok(
         23,
         crate::duties::Act::Rejoin {
@@ -386,6 +410,7 @@ fn a_quorum_leaves_out_suspended_members_from_protocol_4() {
             chain.ok(COUNCIL, upgrade.body());
             [1, 1].into_iter().for_each(|ms| chain.pass(ms));
         }
+
         [TEA, NOODLE]
             .into_iter()
             .for_each(|who| chain.ok(who, lock(10_000)));
@@ -398,9 +423,11 @@ fn a_quorum_leaves_out_suspended_members_from_protocol_4() {
             }
             .body(),
         );
+
         chain.ok(COUNCIL, Gov::HandOver.body());
         chain.ok(TEA, propose(Electorate::Weight, vec![]));
         chain.proposal(1).needed
     };
+
     assert_eq!(needed(false), 2 * needed(true));
 }

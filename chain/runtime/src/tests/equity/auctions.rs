@@ -2,6 +2,7 @@
 
 use crate::tests::fixtures::upgrades::*;
 
+/// Runs an auction with one ask and one bid, and returns its clearing price in ticks.
 fn auction(chain: &mut Chain, ask: Terms, bid: Terms) -> u64 {
     chain.ok(TEA, place(ask));
     chain.ok(ALICE, place(bid));
@@ -39,11 +40,13 @@ fn the_buyback_needs_a_ceiling_and_a_price_with_volume() {
         if has_ceiling {
             chain.ok(COUNCIL, Market::SetOffer(offer).body());
         }
+
         auction(
             &mut chain,
             terms(Side::Sell, volume, 100),
             terms(Side::Buy, volume, 100),
         );
+
         chain.ok(BOB, give(pot(15, "buyback"), POINT, 50_000));
         chain.ok(TEA, place(terms(Side::Sell, 100, 100)));
         chain.pass(MINUTE);
@@ -59,6 +62,7 @@ fn a_full_book_evicts_by_price_and_finished_orders_leave_no_timers() {
         chain.ok(GATEWAY, attest(maker, 9 * FUNDS, &maker.to_string()));
         (0..128).for_each(|_| chain.ok(maker, place(terms(Side::Buy, 50_000, 1))));
     }
+
     chain.ok(ALICE, transfer(BOB, 1));
     let keys = chain.state.len();
     chain.ok(ALICE, place(terms(Side::Buy, 100, 100)));

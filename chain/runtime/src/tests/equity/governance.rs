@@ -9,6 +9,7 @@ fn association() -> Chain {
     chain
 }
 
+/// Proposes measures, has three seats approve them, and returns the proposal's id.
 fn agree(chain: &mut Chain, measures: Vec<Body>) -> u64 {
     chain.ok(SEATS[0], propose(Electorate::Seats, measures));
     let id = chain.association().proposals;
@@ -30,8 +31,10 @@ fn protective_measures_apply_at_once_and_failures_have_a_reason() {
         ],
     );
     chain.ok(GATEWAY, attest(CAROL, 1, "early"));
+
     agree(&mut chain, vec![set_status(GATEWAY, Status::Suspended)]);
     chain.fails(GATEWAY, attest(CAROL, 1, "late"), "Suspended");
+
     let doomed = agree(&mut chain, vec![set_status(DAVE, Status::Active)]);
     chain.pass(7 * DAY);
     chain.fails(
@@ -39,6 +42,7 @@ fn protective_measures_apply_at_once_and_failures_have_a_reason() {
         Gov::Cancel { proposal: mixed }.body(),
         "needs_proposal",
     );
+
     agree(&mut chain, vec![Gov::Cancel { proposal: mixed }.body()]);
     chain.wait(2 * DAY);
     let outcome = |id| {
@@ -62,9 +66,11 @@ fn a_member_moves_its_seat_to_a_new_key() {
     for node in [23, 24] {
         chain.ok(TEA, Gov::Stand(chain.node(TEA, node)).body());
     }
+
     chain.ok(20, propose(Electorate::Seats, Vec::new()));
     chain.fails(23, vote(1, true), "no_seat");
     chain.ok(TEA, vote(1, true));
+
     assert_eq!(
         chain.rotate(&[20, 21, 23, 24]),
         SEATS,
@@ -83,6 +89,7 @@ fn an_election_needs_a_turnout_and_a_vacant_seat_gets_a_by_election() {
     chain.pass(7 * DAY);
     assert_eq!(chain.rotate(&[20, 21, 22, 23, 24]), SEATS);
     chain.fails(TEA, elect(&[TEA]), "no_election");
+
     chain.rotate(&[20, 21, 22, 24]);
     chain.ok(TEA, elect(&[TEA]));
     chain.pass(7 * DAY);
@@ -97,6 +104,7 @@ fn incumbents_keep_the_seats_that_nobody_won_also_on_a_successor() {
         .for_each(|body| chain.ok(TEA, body));
     chain.pass(7 * DAY);
     assert_eq!(chain.rotate(&SEATS), SEATS);
+
     chain.succeed(24..30);
     let seats = Vec::from_iter(24..30);
     assert_eq!(chain.rotate(&seats), seats);
@@ -114,6 +122,7 @@ fn each_unlock_keeps_its_date() {
         .for_each(|body| chain.ok(TEA, body));
     let mut chain = chain.upgraded();
     let before = chain.has(TEA, WMALL);
+
     chain.pass(20 * DAY);
     chain.ok(TEA, lock(60));
     for (days, returned) in [(8, 30), (20, 40)] {
@@ -128,8 +137,10 @@ fn two_members_that_replace_their_keys_keep_one_seat_each() {
     for (who, node) in [(TEA, 20), (NOODLE, 21), (TEA, 24), (NOODLE, 25)] {
         chain.ok(who, Gov::Stand(chain.node(who, node)).body());
     }
+
     let mut retired = chain.copy();
     assert_eq!(chain.rotate(&[20, 21, 22, 23, 24, 25]), [22, 23, 24, 25]);
+
     retired.ok(NOODLE, Gov::Retire.body());
     assert_eq!(retired.rotate(&[20, 21, 22, 23, 24]), [21, 22, 23, 24]);
     assert_ne!(
@@ -145,6 +156,7 @@ fn an_incumbent_cannot_win_a_by_election() {
     for (who, node) in [(NOODLE, 20), (TEA, 24)] {
         chain.ok(who, Gov::Stand(chain.node(who, node)).body());
     }
+
     chain.pass(7 * DAY);
     chain.rotate(&[20, 21, 22, 24]);
     chain.ok(TEA, elect(&[NOODLE, TEA]));
@@ -166,9 +178,11 @@ fn an_incumbent_leaves_when_another_member_of_its_group_wins() {
         );
     }
     chain.ok(COUNCIL, Gov::HandOver.body());
+
     for (who, node) in [(NOODLE, 20), (TEA, 24)] {
         chain.ok(who, Gov::Stand(chain.node(who, node)).body());
     }
+
     chain.ok(TEA, elect(&[TEA]));
     chain.pass(7 * DAY);
     assert_eq!(chain.rotate(&[20, 21, 22, 23, 24]), [21, 22, 23, 24]);

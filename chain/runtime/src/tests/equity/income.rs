@@ -36,12 +36,14 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
         ),
         (0, Code::NotCouncil as u16)
     );
+
     chain.now -= 1;
     chain.ok(COUNCIL, Equity::List.body());
     assert_eq!(
         [Equity::List.body(), create()].map(|again| chain.code(COUNCIL, again)),
         [1303, 1301]
     );
+
     let accounts = [11, 12, 13, 14, 15, 16]
         .map(account)
         .into_iter()
@@ -61,12 +63,14 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
             large,
         ]
     };
+
     for month in 1..=37 {
         // The listing is on a 31st, so each month ends on its last day.
         let year = 2027 + (month as i32 + 7) / 12;
         let number = (month as u8 + 7) % 12 + 1;
         let february = if year == 2028 { 29 } else { 28 };
         let day = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][usize::from(number) - 1];
+
         chain.pass_until(utc(year, number, day) - 9);
         chain.now = utc(year, number, day) - 2 - chain.sequence;
         chain.wait(1);
@@ -75,6 +79,7 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
             table(month - 1),
             "just before month {month}"
         );
+
         chain.pass(1);
         assert_eq!(balances(&chain), table(month), "month {month}");
         assert_eq!(
@@ -82,6 +87,7 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
             (table(month).iter().sum(), 0)
         );
     }
+
     let issue = Act::Issue {
         asset: WMALL,
         to: account(FOUNDER),
@@ -89,6 +95,7 @@ fn the_allocations_are_released_month_by_month_across_a_leap_year() {
     }
     .body();
     assert_eq!(chain.code(COUNCIL, issue), Code::NotIssuer as u16);
+
     chain.ok(
         FOUNDER,
         Act::Burn {
@@ -109,6 +116,7 @@ fn validators_share_each_day_by_attendance_for_ten_years() {
         chain.answer(running);
         chain.pass(HOUR);
     }
+
     chain.pass(DAY);
     let paid = SEATS.map(|who| chain.has(who, WMALL));
     let day = total / 3652;
@@ -154,6 +162,7 @@ fn dividends_follow_the_time_of_holding_and_never_exceed_the_income() {
             chain.dividends(BOB)
         );
     }
+
     chain.pass(DAY);
     let expected = [(ALICE, 229_998), (TEA, 240_000), (BOB, 10_001)];
     for (who, units) in expected {
@@ -167,6 +176,7 @@ fn dividends_follow_the_time_of_holding_and_never_exceed_the_income() {
             "{who}"
         );
     }
+
     let equity::Overview {
         income,
         treasury_point,
@@ -225,11 +235,13 @@ fn trading_with_oneself_does_not_pay_under_any_parameters() {
             }
             .body(),
         );
+
         chain.ok(TEA, set_mode(TEA, FeeMode::Spread));
         for body in [buy(TEA, 5000), sell(TEA, 5000), buy(TEA, 3), sell(TEA, 3)] {
             chain.ok(ALICE, body);
         }
         let paid = FUNDS - chain.has(ALICE, POINT);
+
         (0..3).for_each(|_| chain.pass(30 * DAY));
         let rewards = chain.claimable(TEA) + chain.claimable(18);
         let income = chain.equity().income;
@@ -255,15 +267,18 @@ fn the_trade_budget_is_shared_by_fees() {
         })
         .body(),
     );
+
     // The fees are 3,000 and 999 units, of which four fifths count.
     for (merchant, units) in [(TEA, 6000), (NOODLE, 54_000)] {
         chain.ok(merchant, set_mode(merchant, FeeMode::Spread));
         chain.ok(ALICE, buy(merchant, units));
     }
+
     chain.pass(DAY);
     assert_eq!(chain.code(TEA, Rewards::Claim.body()), 1400);
     chain.pass(30 * DAY);
     assert_eq!([TEA, NOODLE].map(|who| chain.claimable(who)), [150, 50]);
+
     let before = chain.has(TEA, POINT);
     assert_eq!(
         [0; 2].map(|_| chain.code(TEA, Rewards::Claim.body())),
@@ -292,6 +307,7 @@ fn storage_rewards_need_a_threshold_of_attestors_and_verified_bytes() {
         })
         .body(),
     );
+
     let id = chain.id;
     let register = |disk: u8, signer: u8, signed_ms| {
         let signature =
@@ -312,6 +328,7 @@ fn storage_rewards_need_a_threshold_of_attestors_and_verified_bytes() {
     ] {
         assert_eq!(chain.code(BOB, bad), 1403);
     }
+
     let node = |disk: u8,
                 [unprotected_bytes, double_bytes]: [u64; 2],
                 (passed, failed),
@@ -344,9 +361,11 @@ fn storage_rewards_need_a_threshold_of_attestors_and_verified_bytes() {
         }
         .body()
     };
+
     assert_eq!(chain.code(1, report(1, &honest)), 1402);
     chain.pass(30 * DAY);
     assert_eq!(chain.code(4, report(1, &honest)), 1401);
+
     [(1, &honest), (2, &inflated), (2, &inflated)]
         .into_iter()
         .for_each(|(who, nodes)| chain.ok(who, report(1, nodes)));
@@ -394,6 +413,7 @@ fn the_largest_reports_are_paid_within_the_limit_of_work() {
         })
         .body(),
     );
+
     let mut nodes = Vec::new();
     for number in 0..rewards::MAX_NODES {
         let signer = SigningKey::from(*blake3::hash(&number.to_le_bytes()).as_bytes());
@@ -413,6 +433,7 @@ fn the_largest_reports_are_paid_within_the_limit_of_work() {
             }])
             .body(),
         );
+
         let [unprotected_bytes, single_bytes, double_bytes] = [u64::MAX; 3];
         let node = format!("{number:064}");
         nodes.push(NodeFigures {
@@ -426,6 +447,7 @@ fn the_largest_reports_are_paid_within_the_limit_of_work() {
             availability_bps: 10_000,
         });
     }
+
     chain.pass(30 * DAY);
     for who in 0..7 {
         let transaction = chain.by(
@@ -439,6 +461,7 @@ fn the_largest_reports_are_paid_within_the_limit_of_work() {
         assert!(Transaction::check(&encode(&transaction), &chain.id, &Zip215).is_ok());
         assert_eq!(chain.one(transaction), Ok((0, 0)));
     }
+
     chain.pass(30 * DAY);
     let paid: Vec<NodeReward> = chain.ask("rewards", json!({ "nodes": { "period": 1 } }));
     assert_eq!(

@@ -234,7 +234,7 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their asset, so this counts them for any.
+    /// The actions do not name their asset, so their units count as outgoing for every asset.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Redeem { units, .. } | Self::Return { units, .. } = self {
             *units

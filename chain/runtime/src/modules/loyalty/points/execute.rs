@@ -50,7 +50,8 @@ pub(crate) fn issue_bought(
     )
 }
 
-/// Awards the points of a closed order or a refunded bill. Only the mall and `bills` may call this.
+/// Awards the points of a closed order or a refunded bill. Only the mall may call this; a bill's
+/// refund is an action of the mall too.
 pub(crate) fn award_purchase(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -119,6 +120,7 @@ pub(crate) fn use_reference(
     call(context, POINTS_MODULE, &(merchant, request))
 }
 
+/// Handles a request from another module, if `caller` is the module that may make it.
 pub(super) fn serve(
     context: &mut Context<'_, '_>,
     caller: u16,
@@ -168,6 +170,7 @@ pub(super) fn serve(
     }
 }
 
+/// Takes back the points that a refunded order awarded.
 fn reverse_purchase(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -215,6 +218,7 @@ pub(super) fn create(
         is_text(&name, MAX_NAME) && decimals <= MAX_POINTS_DECIMALS,
         rule,
     )?;
+
     let issuer = context.pot(ISSUER);
     let asset = context
         .create_asset(name, decimals, issuer)
@@ -228,6 +232,7 @@ pub(super) fn create(
         },
     )?;
     context.allow_reclaim(asset)?;
+
     context.put(
         &PROGRAMS,
         &merchant,
@@ -288,7 +293,8 @@ pub(super) fn set_pending(context: &mut Context<'_, '_>, seconds: u32) -> Outcom
     Ok(())
 }
 
-/// Moves cards to new ids. The old ids lead to the new ones, so earlier sales, links and unchanged tills keep working.
+/// Moves cards to new ids. Each old id redirects to the new id, so earlier sales, links and tills
+/// with the old secret keep working.
 pub(super) fn rekey(
     context: &mut Context<'_, '_>,
     fingerprint: [u8; 32],
@@ -310,6 +316,7 @@ pub(super) fn rekey(
         moves.len() <= MAX_ENTRIES,
         "an action moves at most 256 cards",
     )?;
+
     for (old, new) in moves {
         let [from, to] = [old, new].map(|id| Customer::Member(id).current(context, asset));
         require(
@@ -331,6 +338,7 @@ pub(super) fn rekey(
             context.put(&MOVED_UNDER, &(asset, new), &fingerprint);
         }
 
+        // The new id may already have a card or pending awards, so merge the two.
         let [from, to] = [from, to].map(|customer| customer.position(asset));
         if let Some(mut card) = context.get(&CARDS, &from) {
             let newer = context.get(&CARDS, &to).unwrap_or_default();
@@ -349,6 +357,7 @@ pub(super) fn rekey(
             context.put(&CARDS, &to, &card);
             context.delete(&CARDS, &from);
         }
+
         if let Some(units) = context.get(&PENDING_UNITS, &from) {
             context.put(
                 &PENDING_UNITS,
@@ -357,8 +366,10 @@ pub(super) fn rekey(
             );
             context.delete(&PENDING_UNITS, &from);
         }
+
         context.put(&MOVED, &(asset, old), &new);
     }
+
     context.put(&PROGRAMS, &program.merchant, &program);
     Ok(())
 }

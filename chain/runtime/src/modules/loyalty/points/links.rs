@@ -16,6 +16,7 @@ pub(super) fn offer(
 ) -> Outcome {
     members::authorize(context, merchant, Right::Till)?;
     let mut program = program(context, merchant)?;
+
     context.appoint(account);
     context.put(&OFFERS, &(program.asset, account), &member);
     let balance = Card::update(
@@ -33,6 +34,7 @@ pub(super) fn offer(
             Ok(card.balance)
         },
     )?;
+
     // The offer hands over the balance, which therefore counts against a till's limit.
     members::spend(context, merchant, balance)
 }
@@ -45,6 +47,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     if context.is_active(Rule::Suspensions) {
         members::member(context, merchant)?.check_not_frozen(context)?;
     }
+
     let key = (program.asset, account);
     let is_open = |member: &MemberId| {
         let card = context.get(
@@ -59,6 +62,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     let member = offered
         .or_else(|| context.get(&LINKS, &key))
         .ok_or(Error::NoLink)?;
+
     Card::update(
         context,
         &mut program,
@@ -78,6 +82,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
                 card.account = Some(account);
                 card.forwarded = 0;
             }
+
             card.offered = card.offered.filter(|offered| *offered != account);
             let units = std::mem::take(&mut card.balance);
             let custody = context.pot(CUSTODY);
@@ -88,6 +93,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
             Ok(())
         },
     )?;
+
     context.delete(&OFFERS, &key);
     context.put(&LINKS, &key, &member);
     context.put(&PROGRAMS, merchant, &program);
@@ -116,6 +122,7 @@ pub(super) fn give_back(
     let member = context
         .get(&LINKS, &(asset, account))
         .ok_or(Error::NoLink)?;
+
     Card::update(
         context,
         &mut program,
@@ -128,6 +135,7 @@ pub(super) fn give_back(
             Ok(())
         },
     )?;
+
     context.put(&PROGRAMS, merchant, &program);
     Ok(())
 }

@@ -130,6 +130,7 @@ impl Module for Points {
                     "the pending awards of asset {asset} do not add up"
                 )));
             }
+
             let of_members = state
                 .get(&MEMBER_TOTALS, &MemberTotals::position(asset))?
                 .unwrap_or_default();
@@ -141,6 +142,7 @@ impl Module for Points {
                     "the totals of the member numbers of asset {asset} are too high"
                 )));
             }
+
             if totals != (held.into(), debt.into())
                 || balance(state, &members_account(), asset)? < held.into()
             {

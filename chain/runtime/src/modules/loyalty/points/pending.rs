@@ -8,6 +8,7 @@ use crate::modules::prelude::*;
 /// A sale: its merchant and its reference.
 pub(super) type Sale = (AccountId, String);
 
+/// Applies `change` to a customer's pending units, and to the totals that include them.
 pub(super) fn count(
     context: &mut Context<'_, '_>,
     program: &Program,
@@ -21,6 +22,7 @@ pub(super) fn count(
         0 => context.delete(&PENDING_UNITS, &at),
         units => context.put(&PENDING_UNITS, &at, &units),
     }
+
     Totals::update(context, &program.merchant, |totals| {
         totals.pending = change(totals.pending)
     });
@@ -31,6 +33,7 @@ pub(super) fn count(
     }
 }
 
+/// Schedules the release of a sale's pending award, `delay_ms` from now.
 pub(super) fn wait(context: &mut Context<'_, '_>, sale: &Sale, ms: u64) {
     let at = context.time.plus(ms);
     context.put(&PENDING, sale, &at.0);
@@ -40,7 +43,8 @@ pub(super) fn wait(context: &mut Context<'_, '_>, sale: &Sale, ms: u64) {
     context.schedule_named(Priority::User, at, sale, encode(sale));
 }
 
-/// Keeps an award pending, if the merchant has chosen that. Returns whether it has.
+/// Keeps an award pending if the merchant has set a pending period. Returns whether the award was
+/// deferred.
 pub(super) fn defer(
     context: &mut Context<'_, '_>,
     program: &Program,
@@ -56,11 +60,14 @@ pub(super) fn defer(
     let Some(totals) = totals.filter(|totals| totals.pending_s > 0) else {
         return Ok(false);
     };
+
+    // Check that issuing all pending awards would not overflow the supply.
     add(add(totals.pending, units)?, context.supply(program.asset)?)?;
     if let Customer::Account(account) = customer {
         context.check_account(&account)?;
         context.appoint(account);
     }
+
     count(context, program, customer, |before| {
         before.saturating_add(units)
     });
@@ -72,7 +79,8 @@ pub(super) fn defer(
     Ok(true)
 }
 
-/// Takes reversed units from a sale's award, if it is pending. Returns whether it is.
+/// Subtracts reversed units from a sale's pending award. Returns `false` if the award is not
+/// pending.
 pub(super) fn reduce(
     context: &mut Context<'_, '_>,
     program: &Program,
@@ -87,6 +95,7 @@ pub(super) fn reduce(
     else {
         return false;
     };
+
     count(context, program, customer, |before| {
         before.saturating_sub(units)
     });

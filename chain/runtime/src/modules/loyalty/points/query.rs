@@ -28,7 +28,8 @@ pub(crate) enum Query {
         merchant: AccountId,
         account: AccountId,
     },
-    /// The height at which a merchant last replaced its member secret under protocol 5, or 0 if that was on a predecessor.
+    /// The height at which a merchant last replaced its member secret, or 0 if that was on a
+    /// predecessor chain. Recorded from protocol 5 on.
     Rotation(AccountId),
 }
 
@@ -101,6 +102,7 @@ impl ModuleQuery for Query {
     }
 }
 
+/// Returns the member number linked to a wallet, under the merchant's current secret.
 pub(super) fn link(
     state: Reader<'_>,
     merchant: &AccountId,
@@ -112,12 +114,14 @@ pub(super) fn link(
     let Some(mut member) = state.get(&LINKS, &(asset, account))? else {
         return Ok(None);
     };
+
     for _ in 0..PAGE {
         let Some(next) = state.get(&MOVED, &(asset, member))? else {
             break;
         };
         member = next;
     }
+
     let card = state.get(&CARDS, &Customer::Member(member).position(asset))?;
     Ok(card
         .filter(|card| card.account == Some(account))

@@ -8,21 +8,22 @@ use crate::payments::content_of;
 
 /// The points of each merchant.
 pub const PROGRAMS: Table<AccountId, Program> = Table::new(POINTS_MODULE, "programs");
-/// The merchant of each asset that is points, by asset id.
+/// The merchant of each points asset, by asset id.
 pub const MERCHANTS: Table<Position, AccountId> = Table::new(POINTS_MODULE, "merchants");
-/// The customers that have anything to record; see [`Customer::position`].
+/// The customers' cards, at [`Customer::position`]. Empty cards are not stored.
 pub const CARDS: Table<Position, Card> = Table::new(POINTS_MODULE, "cards");
 /// The references that have been used, by merchant and text.
 pub const ENTRIES: Table<(AccountId, String), Recorded> = Table::new(POINTS_MODULE, "entries");
-/// The member numbers that were last offered to an account, and last linked to it.
+/// The member number that was last offered to each account.
 pub(super) const OFFERS: Table<(AssetId, AccountId), MemberId> =
     Table::new(POINTS_MODULE, "offers");
+/// The member number that was last linked to each account.
 pub(super) const LINKS: Table<(AssetId, AccountId), MemberId> = Table::new(POINTS_MODULE, "links");
 
 pub(super) const NAME: &str = "points";
 /// The account that issues all points.
 pub(super) const ISSUER: &str = "issuer";
-/// The account that has the points of all member numbers.
+/// The account that holds the points of all member numbers.
 pub(super) const CUSTODY: &str = "members";
 
 /// Result code: the merchant has used the reference for another entry.
@@ -91,7 +92,7 @@ impl Customer {
     }
 }
 
-/// What a merchant's points record about one customer. For a wallet, only `debt` is used.
+/// A customer's record in a merchant's points program. For a wallet, only `debt` is used.
 #[derive(
     Default, Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -99,7 +100,7 @@ pub struct Card {
     /// The units under the member number.
     #[serde(with = "Decimal")]
     pub balance: u64,
-    /// The units that reversals did not find. Later awards pay them first.
+    /// The units that reversals could not take back. Later awards repay this debt first.
     #[serde(with = "Decimal")]
     pub debt: u64,
     /// The linked wallet.
@@ -112,7 +113,8 @@ pub struct Card {
 }
 
 impl Card {
-    /// Loads a customer's card, applies `change`, and stores the card and the program's new totals.
+    /// Loads a customer's card, applies `change` and stores the card. Updates the totals in
+    /// `program`, which the caller must store.
     pub(super) fn update<T>(
         context: &mut Context<'_, '_>,
         program: &mut Program,
@@ -125,8 +127,10 @@ impl Card {
         let before = context.get(&CARDS, &at).unwrap_or_default();
         let mut card = before;
         let result = change(context, &mut card)?;
+
         program.held = add(program.held.saturating_sub(before.balance), card.balance)?;
         program.debt = add(program.debt.saturating_sub(before.debt), card.debt)?;
+
         let links = |card: &Self| u64::from(card.account.is_some());
         if matches!(customer, Customer::Member(_))
             && (card.debt != before.debt || links(&card) != links(&before))
@@ -142,6 +146,7 @@ impl Card {
                     .saturating_add(links(&card));
             });
         }
+
         match card {
             _ if card == before => {}
             _ if card == Self::default() => context.delete(&CARDS, &at),
@@ -184,13 +189,13 @@ pub enum Change {
     },
 }
 
-/// A change with the merchant's id for it.
+/// A change to a customer's points, with the merchant's reference for it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[schemars(rename = "PointsEntry")]
 pub struct Entry {
-    /// Counts once per merchant. It has 1 to 128 bytes, and no control characters.
+    /// The idempotency key, unique per merchant. It has 1 to 128 bytes, and no control characters.
     pub reference: String,
-    /// What happens.
+    /// The change to apply.
     pub change: Change,
 }
 
@@ -237,7 +242,7 @@ pub enum Event {
         #[serde(with = "Decimal")]
         debt: u64,
     },
-    /// The next entry of the action had no effect, because this transaction had recorded it.
+    /// The next entry of the action had no effect, because `transaction` had already recorded it.
     Repeated {
         transaction: TransactionId,
         height: u64,
@@ -257,7 +262,7 @@ impl Event {
     }
 }
 
-/// Returns the account that has the points of all member numbers.
+/// Returns the account that holds the points of all member numbers.
 pub fn members_account() -> AccountId {
     pot(POINTS_MODULE, CUSTODY)
 }
@@ -282,10 +287,14 @@ pub(super) fn predecessor_count(state: &impl Source) -> Read<u64> {
     Ok(all.map_or(0, |all| all.len() as u64))
 }
 
+/// A merchant's running totals, and its pending period.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct Totals {
+    /// How long new awards stay pending. With 0, they are issued at once.
     pub(crate) pending_s: u32,
+    /// The units of all pending awards.
     pub(crate) pending: u64,
+    /// The latest time for which the release of an award has been scheduled.
     pub(crate) last_release_ms: u64,
     /// The units that awards have issued, and that reversals and redemptions have burnt. The sums wrap around.
     pub(crate) awarded: u64,
@@ -310,15 +319,16 @@ impl Totals {
 /// The sums over the member numbers of each asset; see [`MemberTotals::position`].
 pub const MEMBER_TOTALS: Table<Position, MemberTotals> = Table::new(POINTS_MODULE, "member-totals");
 
-/// What a merchant's member numbers have besides their balances. Debts and links from before protocol 4 may be missing.
+/// Totals over a merchant's member numbers, other than balances. Debts and links from before
+/// protocol 4 may be missing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct MemberTotals {
-    /// The units that they owe.
+    /// The units that the member numbers owe.
     pub debt: u64,
     /// The units of their pending awards.
     pub pending: u64,
-    /// How many of them are linked to a wallet.
+    /// How many member numbers are linked to a wallet.
     pub links: u64,
 }
 

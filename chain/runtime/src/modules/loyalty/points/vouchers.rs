@@ -21,8 +21,9 @@ pub(super) fn claim(
         wallet != voucher && context.is_signed_by(&voucher),
         "a voucher's key must sign its claim",
     )?;
+
     let [from, to] = [voucher, wallet].map(Customer::Account);
-    // The content names the first customer, so a sale moves only once.
+    // The content hash covers the original customer, so a sale moves only once.
     let content = content_of(&Change::Award {
         customer: from,
         units: awarded,
@@ -31,6 +32,7 @@ pub(super) fn claim(
         .get(&ENTRIES, sale)
         .filter(|first| first.content == content)
         .ok_or(Error::UnknownSale)?;
+
     if recorded.customer == to {
         emit(
             context,
@@ -42,11 +44,13 @@ pub(super) fn claim(
         );
         return Ok(());
     }
+
     let units = recorded
         .reversible
         .filter(|left| *left > 0 && recorded.customer == from)
         .ok_or(Error::AlreadyClaimed)?;
     members::member(context, &sale.0)?.check_not_frozen(context)?;
+
     let mut program = program(context, &sale.0)?;
     let asset = program.asset;
     let is_pending = context.get(&PENDING, sale).is_some();
@@ -59,6 +63,7 @@ pub(super) fn claim(
         context.transfer((&voucher, &wallet), asset, units)?;
         crate::settlement::move_cover(context, asset, voucher, Some(wallet), units)?;
     }
+
     let debt = Card::update(context, &mut program, &to, |context, card| {
         let repaid = card.debt.min(units);
         if repaid > 0 && !is_pending {
@@ -77,6 +82,7 @@ pub(super) fn claim(
         }
         Ok(card.debt)
     })?;
+
     context.put(&PROGRAMS, &sale.0, &program);
     context.put(
         &ENTRIES,
@@ -96,5 +102,6 @@ pub(super) fn claim(
             debt,
         },
     );
+
     members::refill(context, context.sender)
 }

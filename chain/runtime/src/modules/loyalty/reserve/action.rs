@@ -232,7 +232,8 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their assets, so this counts them for any. A withdrawal's fee is at most a tenth.
+    /// The actions do not name their assets, so their units count as outgoing for every asset. A
+    /// withdrawal's fee is at most a tenth of its amount.
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
             Self::Withdraw { units, .. } => units.saturating_add(units.div_ceil(10)),

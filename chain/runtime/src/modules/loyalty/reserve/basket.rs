@@ -12,7 +12,8 @@ use crate::settlement::{self, DEPOSITS};
 
 /// Maximum number of merchants whose points are in the basket.
 pub const MAX_LISTINGS: usize = 64;
-/// The points that liquidations have sold, and what they took from the deposit. A repetition gets no second share.
+/// The points that liquidations have sold, and the POINT that they took from the deposit. This
+/// keeps a repeated liquidation from getting a second share.
 const LIQUIDATED: Table<AssetId, (u64, u64)> = Table::new(RESERVE_MODULE, "liquidated");
 
 /// A listing with the value of its points.
@@ -33,8 +34,9 @@ fn value(market: &Market, listing: &Listing) -> u64 {
         .unwrap_or(u64::MAX)
 }
 
-/// Returns the POINT that taking points out costs: their value, and at least their share of what was minted. The last
-/// point therefore takes the last of that POINT with it.
+/// Returns the cost in POINT of taking points out of the basket: their value, but at least their
+/// share of the minted POINT. Redeeming the last point therefore burns all POINT that is still
+/// minted against the listing.
 pub(super) fn redemption_cost(market: &Market, listing: &Listing, units: u64) -> Option<u64> {
     let share = u128::from(listing.minted)
         .saturating_mul(units.into())
@@ -47,7 +49,7 @@ pub(super) fn redemption_cost(market: &Market, listing: &Listing, units: u64) ->
     )
 }
 
-/// Returns the whole basket, valued at the prices of a time.
+/// Returns the whole basket, valued at the prices of `now_ms`.
 ///
 /// # Errors
 ///
@@ -77,6 +79,7 @@ pub(super) fn list(
         u64::from(haircut_bps) < BPS,
         "a haircut is below 100%",
     )?;
+
     let asset = points::program(context, &merchant)?.asset;
     let at = Position(asset.0.into());
     let known = context.get(&BASKET, &at);
@@ -85,6 +88,7 @@ pub(super) fn list(
         context.delete(&BASKET, &at);
         return Ok(());
     }
+
     let fits = known.is_some()
         || context
             .scan(&BASKET, 0..=u32::MAX.into(), MAX_LISTINGS)
@@ -95,6 +99,7 @@ pub(super) fn list(
         fits,
         "the basket has at most 64 listings; a ceiling of 0 removes an empty one",
     )?;
+
     context.put(
         &BASKET,
         &at,
@@ -133,6 +138,7 @@ pub(super) fn mint(
         value(&market, &listing) >= listing.minted,
         Error::Underbacked,
     )?;
+
     let minted = market
         .price(BPS.saturating_sub(listing.haircut_bps.into()))
         .proceeds(units)
@@ -140,6 +146,7 @@ pub(super) fn mint(
     if minted == 0 {
         return Err(crate::exchange::Error::TradeTooSmall.into());
     }
+
     listing.minted = add(listing.minted, minted)
         .ok()
         .filter(|sum| *sum <= listing.ceiling)
@@ -149,11 +156,13 @@ pub(super) fn mint(
     if context.is_active(Rule::Liquidations) {
         context.delete(&LIQUIDATED, &listing.asset);
     }
+
     if context.is_active(Rule::Cover)
         && covered_value(context, &market, &listing, context.time.0)? < listing.minted
     {
         return Err(Error::Underbacked.into());
     }
+
     let sender = context.sender;
     let pot = context.pot(POT);
     context.transfer((&sender, &pot), listing.asset, units)?;
@@ -173,9 +182,11 @@ pub(super) fn redeem(
         .points
         .checked_sub(units)
         .ok_or(Error::TooFewInBasket)?;
+
     // Burning more than was minted here would leave attested money without its POINT.
     let burnt = cost.min(listing.minted);
     listing.minted = listing.minted.saturating_sub(burnt);
+
     let sender = context.sender;
     let pot = context.pot(POT);
     if burnt > 0 {
@@ -198,6 +209,7 @@ fn covered_value(
     let Some(member) = state.entry(&MEMBERS, &listing.merchant)? else {
         return Ok(0);
     };
+
     let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
     let mut funds = settlement::unreserved(state, market, now_ms)?;
     if settlement::obstacle(&member, deposit.as_ref(), now_ms).is_some()
@@ -220,7 +232,8 @@ fn in_default(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<(Marke
     open(context, merchant, false)
 }
 
-/// Burns POINT against a listing. Once nothing is minted, the listing goes, and its points are burnt.
+/// Burns POINT against a listing. Once no minted POINT remains, deletes the listing and burns its
+/// points.
 fn retire(
     context: &mut Context<'_, '_>,
     mut listing: Listing,
@@ -234,6 +247,7 @@ fn retire(
         context.put(&BASKET, &at, &listing);
         return Ok(());
     }
+
     let pot = context.pot(POT);
     context.delete(&BASKET, &at);
     context.delete(&LIQUIDATED, &listing.asset);
@@ -253,10 +267,12 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
         .unwrap_or(u64::MAX)
         .min(needed)
         .min(listing.points);
+
     // The basket is the seller.
     let pot = context.pot(POT);
     context.sender = pot;
     let proceeds = market.take(context, units)?.point;
+
     let (sold, received) = context.get(&LIQUIDATED, &listing.asset).unwrap_or_default();
     context.put(
         &LIQUIDATED,
@@ -266,6 +282,7 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
             add(received, market.debit().cost(units).ok_or(Code::Overflow)?)?,
         ),
     );
+
     listing.points = listing.points.saturating_sub(units);
     pay_fee(context, &pot, proceeds.saturating_sub(listing.minted))?;
     retire(context, listing, &pot, proceeds)

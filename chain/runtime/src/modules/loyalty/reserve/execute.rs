@@ -11,6 +11,7 @@ use crate::point::{POINT, POINT_DECIMALS, point};
 
 pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
     ensure(point(context).is_err(), Error::HasPoint)?;
+
     let issuer = context.pot(ISSUER);
     let asset = context
         .create_asset("POINT".into(), POINT_DECIMALS, issuer)
@@ -27,12 +28,14 @@ pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
     Ok(())
 }
 
-/// Records the POINT that holders could burn before protocol 4, so that the books add up again.
+/// Records how much POINT holders burnt before protocol 4, so that supply plus burnt POINT equals
+/// the backing.
 pub(super) fn count_burnt(context: &mut Context<'_, '_>) -> Outcome {
     const MAX_GATEWAYS: usize = 8192;
     let Ok(point) = point(context) else {
         return Ok(());
     };
+
     let money = context
         .scan(&GATEWAYS, 0..=u128::MAX, MAX_GATEWAYS)
         .into_iter()
@@ -41,6 +44,7 @@ pub(super) fn count_burnt(context: &mut Context<'_, '_>) -> Outcome {
         .scan(&BASKET, 0..=u128::MAX, MAX_LISTINGS)
         .into_iter()
         .map(|(_, listing)| listing.minted);
+
     context.put(
         &BURNT,
         &(),

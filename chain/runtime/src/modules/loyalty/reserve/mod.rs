@@ -53,12 +53,13 @@ impl Module for Reserve {
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        // A retry gets a new quote, so the limit is not part of what the reference stands for.
+        // A retry gets a new quote, so leave the limit out of the content that a retry must match.
         let limit = match &mut act {
             Act::Mint { limit, .. } | Act::Redeem { limit, .. } => std::mem::take(limit),
             _ => 0,
         };
         let body = act.body();
+
         match act {
             Act::Open { .. } | Act::Move { .. } | Act::List { .. }
                 if context.sender != council() =>
@@ -134,7 +135,7 @@ impl Module for Reserve {
         }
     }
 
-    /// Forgets a withdrawal at its deadline, unless it was decided. The ledger returns its hold.
+    /// Removes an undecided withdrawal at its deadline. The ledger returns the held POINT.
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         if due == MIGRATION {
             return execute::count_burnt(context);
@@ -148,6 +149,7 @@ impl Module for Reserve {
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(None);
         };
+
         let gateways = all(state, &GATEWAYS)?;
         let listings = all(state, &BASKET)?;
         let backing = gateways
@@ -163,6 +165,7 @@ impl Module for Reserve {
                 "the supply of POINT differs from attested money plus basket mints".into(),
             ));
         }
+
         for Gateway {
             id,
             attested,
@@ -179,6 +182,7 @@ impl Module for Reserve {
                 )));
             }
         }
+
         for Listing { asset, points, .. } in listings {
             if balance(state, &basket_account(), asset)? < points.into() {
                 return Ok(Some(format!(

@@ -19,7 +19,7 @@ const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
     Table::new(RESERVE_MODULE, "attestations");
 /// The gateway to which a revoked gateway's money last moved.
 const HEIRS: Table<AccountId, AccountId> = Table::new(RESERVE_MODULE, "heirs");
-/// The most moves that a correction follows.
+/// Maximum number of `HEIRS` entries that a correction follows.
 const MAX_MOVES: usize = 8;
 /// The POINT that holders burnt before protocol 4. Its backing remains.
 pub(super) const BURNT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
@@ -47,7 +47,7 @@ pub struct Gateway {
     /// Deposits that it has attested, less withdrawals that it has paid.
     #[serde(with = "Decimal")]
     pub attested: u64,
-    /// The part of that which open withdrawals claim.
+    /// The part of `attested` that open withdrawals claim.
     #[serde(with = "Decimal")]
     pub pending: u64,
     /// The day of its last deposit, counted from the Unix epoch.
@@ -83,6 +83,7 @@ pub(super) fn mint(context: &mut Context<'_, '_>, to: &AccountId, units: u64) ->
     Ok(context.issue(to, point(context)?, units)?)
 }
 
+/// Loads the record of an active gateway, or an empty record if none is stored.
 fn active(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
     let id = members::active(context, &account, Role::Gateway)?.id;
     Ok(context
@@ -116,6 +117,7 @@ pub(super) fn attest(
     {
         return Err(Error::AboveGatewayLimit.into());
     }
+
     gateway.attested = add(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
     if context.is_active(Rule::AttestationCorrections) {
@@ -139,6 +141,7 @@ pub(super) fn withdraw(
         .ok()
         .filter(|sum| *sum <= gateway.attested)
         .ok_or(Error::NotAttested)?;
+
     let fee = withdrawal_fee(units, context.parameter(&WITHDRAWAL_FEE));
     let until_ms = after(context, &DEADLINE);
     let holder = context.sender;
@@ -150,6 +153,7 @@ pub(super) fn withdraw(
         units: add(units, fee)?,
         until_ms,
     })?;
+
     let withdrawal = Withdrawal {
         id,
         holder,
@@ -180,10 +184,12 @@ pub(super) fn remove(
     let at = position(gateway, id.into());
     let withdrawal = context.get(&WITHDRAWALS, &at)?;
     let mut gateway = context.get(&GATEWAYS, &of_gateway)?;
+
     gateway.pending = gateway.pending.saturating_sub(withdrawal.units);
     if is_paid {
         gateway.attested = gateway.attested.saturating_sub(withdrawal.units);
     }
+
     context.put(&GATEWAYS, &of_gateway, &gateway);
     context.delete(&WITHDRAWALS, &at);
     context.cancel_named(Priority::User, Time(withdrawal.until_ms), &id);
@@ -201,17 +207,20 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
         gateway.check(Role::Gateway)?;
         context.put(&PAID, &(gateway.id, id), &());
     }
+
     let gateway = gateway.id;
     let withdrawal @ Withdrawal { units, fee, .. } =
         remove(context, gateway, id, is_paid).ok_or(Error::UnknownWithdrawal)?;
     if !is_paid {
         return Ok(context.void(id)?);
     }
+
     if context.is_active(Rule::PayoutRecords) {
         let count = context.get(&PAYOUT_COUNTS, &gateway).unwrap_or(0);
         context.put(&PAYOUTS, &payout_position(gateway, count), &withdrawal);
         context.put(&PAYOUT_COUNTS, &gateway, &add(count, 1)?);
     }
+
     let issuer = context.pot(ISSUER);
     context.capture(id, add(units, fee)?)?;
     context.burn(&issuer, point(context)?, units)?;
@@ -219,7 +228,8 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
     pay_income(context, &issuer, None, fee)
 }
 
-/// Cancels a withdrawal of the sender. Only a freeze keeps the gateway from paying it meanwhile.
+/// Cancels a withdrawal of the sender. The sender must be frozen, because otherwise the gateway
+/// could be paying it at the same time.
 pub(super) fn cancel(context: &mut Context<'_, '_>, gateway: &AccountId, id: u64) -> Outcome {
     let gateway = members::member(context, gateway)?.id;
     let withdrawal = remove(context, gateway, id, false);
@@ -257,6 +267,7 @@ fn lower(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outc
     Ok(units.saturating_sub(taken))
 }
 
+/// Lowers an attestation to `units`, and burns the difference from its recipient.
 pub(super) fn correct(
     context: &mut Context<'_, '_>,
     gateway: AccountId,
@@ -267,6 +278,7 @@ pub(super) fn correct(
     let (holder, before, until_ms) = context
         .get(&ATTESTATIONS, &key)
         .ok_or(Error::UnknownAttestation)?;
+
     let sender = context.sender;
     if !([holder, wmall_ledger::council()].contains(&sender)
         || sender == gateway && context.time.0 < until_ms && active(context, gateway).is_ok())
@@ -283,6 +295,7 @@ pub(super) fn correct(
         crate::account_name(&holder).is_none(),
         "the ledger's own accounts return nothing",
     )?;
+
     if let excess @ 1.. = before.saturating_sub(units) {
         context.pot(ISSUER);
         let asset = point(context)?;
@@ -292,6 +305,8 @@ pub(super) fn correct(
         )?;
         context.reclaim(&holder, asset, excess)?;
         context.put(&ATTESTATIONS, &key, &(holder, units, until_ms));
+
+        // Only the council may also deduct from the gateways to which the money has moved.
         let moves = if sender == wmall_ledger::council() {
             MAX_MOVES
         } else {
@@ -320,8 +335,10 @@ pub(super) fn move_money(
         members::member(context, from)?.status == Status::Revoked,
         "only a revoked gateway's money can be moved",
     )?;
+
     ensure(lower(context, from, units)? == 0, Error::NotAttested)?;
     context.put(&HEIRS, from, &to);
+
     let mut gateway = active(context, to)?;
     gateway.attested = add(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);

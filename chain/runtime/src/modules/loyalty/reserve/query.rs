@@ -8,9 +8,10 @@ use crate::members::{MEMBERS, Role};
 use crate::modules::prelude::*;
 use crate::point::POINT;
 
+/// Maximum number of entries that a filtering query scans.
 const MAX_SEARCHED: usize = 20_000;
 
-/// What stands behind POINT.
+/// The money and points that back POINT.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Backing {
     /// The id of POINT.
@@ -41,7 +42,8 @@ pub(crate) enum Query {
         gateway: AccountId,
         #[serde(with = "Decimal")]
         from: u64,
-        /// Only this holder's, among the next 20,000. The holder may ask for these.
+        /// Returns only this holder's withdrawals, among the next 20,000. The holder may make this
+        /// query.
         // Validators of 0.2.0 reject the field.
         #[serde(skip_serializing_if = "Option::is_none")]
         holder: Option<AccountId>,
@@ -79,6 +81,7 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
     let Some(asset) = state.get(&POINT, &())? else {
         return Ok(None);
     };
+
     let supply = state.asset(asset)?.map_or(0, |asset| asset.supply);
     let basket = basket(state, at_ms)?;
     let minted = basket
@@ -90,6 +93,7 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
         .iter()
         .map(|gateway| gateway.attested)
         .fold(0, u64::saturating_add);
+
     Ok(Some(Backing {
         asset,
         supply,
@@ -148,6 +152,7 @@ impl ModuleQuery for Query {
                 let Some(gateway) = state.get(&MEMBERS, &gateway)? else {
                     return Ok(Response::Withdrawals(Vec::new()));
                 };
+
                 let searched = if holder.is_some() { MAX_SEARCHED } else { PAGE };
                 let mut open = page(state, &WITHDRAWALS, positions(gateway.id, from), searched)?;
                 open.retain(|withdrawal| holder.is_none_or(|holder| holder == withdrawal.holder));
@@ -175,6 +180,7 @@ impl ModuleQuery for Query {
                 let Some(market) = Market::read(&state, &merchant, at_ms)? else {
                     return Ok(Response::Quote(None));
                 };
+
                 let listing = state.get(&BASKET, &Position(market.program.asset.0.into()))?;
                 Response::Quote(listing.and_then(|listing| {
                     match redeem {

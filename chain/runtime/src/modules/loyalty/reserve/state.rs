@@ -5,7 +5,7 @@ use crate::modules::prelude::*;
 /// The points in the basket, by asset id.
 pub const BASKET: Table<Position, Listing> = Table::new(RESERVE_MODULE, "basket");
 
-/// The account that has the deposited points.
+/// The account that holds the deposited points.
 pub(super) const POT: &str = "basket";
 
 /// One merchant's points in the basket.
@@ -16,15 +16,15 @@ pub struct Listing {
     pub merchant: AccountId,
     /// Its points.
     pub asset: AssetId,
-    /// The most units of POINT that can be outstanding against them.
+    /// Maximum units of POINT that can be outstanding against the points.
     #[serde(with = "Decimal")]
     pub ceiling: u64,
-    /// The share of their value that a deposit does not mint, in basis points.
+    /// The share of the points' value for which no POINT is minted, in basis points.
     pub haircut_bps: u16,
     /// The units of points that are deposited.
     #[serde(with = "Decimal")]
     pub points: u64,
-    /// The units of POINT that are outstanding against them.
+    /// The units of POINT that are outstanding against the points.
     #[serde(with = "Decimal")]
     pub minted: u64,
 }
@@ -32,7 +32,7 @@ pub struct Listing {
 /// The account that issues POINT.
 pub(super) const ISSUER: &str = "issuer";
 
-/// Returns the account that has the points in the basket.
+/// Returns the account that holds the points in the basket.
 pub fn basket_account() -> AccountId {
     pot(RESERVE_MODULE, POT)
 }

@@ -106,7 +106,7 @@ impl Action for Act {
         vec![merchant]
     }
 
-    /// The action does not name its asset, so this counts it for any.
+    /// The action does not name its asset, so its units count as outgoing for every asset.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Deposit { units, .. } = self {
             *units

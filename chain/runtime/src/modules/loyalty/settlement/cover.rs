@@ -5,7 +5,7 @@ use super::liability::{BOUGHT, ESCROWS, Escrow, Lot};
 use crate::modules::prelude::*;
 use crate::points::MERCHANTS;
 
-/// Only the largest escrows of an account are recorded.
+/// Maximum number of escrows recorded per account and merchant. The largest are kept.
 const MAX_ESCROWS: usize = 16;
 
 /// Returns the merchant of an asset, if `owner` has bought points of it.
@@ -18,7 +18,8 @@ fn seller_to(context: &Context<'_, '_>, asset: AssetId, owner: AccountId) -> Opt
     merchant.filter(|merchant| context.get(&BOUGHT, &(*merchant, owner)).is_some())
 }
 
-/// The ledger does not report an expired hold, so an escrow also ends by its time.
+/// Returns the escrows of `owner` that have not expired. The ledger does not report expired holds,
+/// so this filters by time.
 fn open_escrows(context: &Context<'_, '_>, merchant: AccountId, owner: AccountId) -> Vec<Escrow> {
     let mut escrows = context
         .get(&ESCROWS, &(merchant, owner))
@@ -36,6 +37,7 @@ fn change_escrows(
     let Some(merchant) = seller_to(context, asset, owner) else {
         return Ok(());
     };
+
     let mut escrows = open_escrows(context, merchant, owner);
     change(&mut escrows);
     call(
@@ -62,7 +64,7 @@ pub(crate) fn begin_escrow(
     })
 }
 
-/// Reports that a hold or a scheduled transfer of `owner` has ended before its time.
+/// Reports that a hold or a scheduled transfer of `owner` has ended early.
 pub(crate) fn end_escrow(
     context: &mut Context<'_, '_>,
     asset: AssetId,
@@ -76,7 +78,8 @@ pub(crate) fn end_escrow(
     })
 }
 
-/// Reports that the sender has spent points, so that the deposit need not cover them as bought ones.
+/// Reports that the sender has spent points, so that the deposit no longer has to cover them as
+/// bought points.
 pub(crate) fn release_cover(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -85,6 +88,7 @@ pub(crate) fn release_cover(
     if !context.is_active(Rule::Cover) {
         return Ok(());
     }
+
     call(
         context,
         SETTLEMENT_MODULE,
@@ -129,6 +133,7 @@ pub(crate) fn add_cover(
     if !context.is_active(Rule::Cover) || paid == 0 {
         return Ok(());
     }
+
     call(
         context,
         SETTLEMENT_MODULE,
@@ -151,6 +156,7 @@ pub(crate) fn trim_cover(
     let Some(lot) = context.get(&BOUGHT, &(merchant, from)) else {
         return Ok(());
     };
+
     let owned = open_escrows(context, merchant, from)
         .iter()
         .map(|escrow| escrow.units)

@@ -27,7 +27,7 @@ pub(crate) struct Posting {
     pub(crate) points: u64,
 }
 
-/// A request of another module.
+/// A request from another module.
 #[derive(Encode, Decode)]
 pub(super) enum Request {
     Post(Posting),
@@ -118,6 +118,7 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
             first
         }
     };
+
     let sender = context.sender;
     transfer(
         context,
@@ -138,6 +139,7 @@ pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: 
         let reason = format!("the deposit has an excess of only {}", in_point(&excess));
         return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
     }
+
     transfer(
         context,
         &mut deposit.open,
@@ -171,6 +173,7 @@ pub(super) fn dispute(
     let statement = unpaid(context, merchant, period)
         .filter(is_open)
         .ok_or(Error::NotDisputable)?;
+
     let statement = Statement {
         dispute: Some(reason),
         pay_at_ms: after(context, &ARBITRATION),
@@ -178,6 +181,7 @@ pub(super) fn dispute(
     };
     periods::schedule_payment(context, merchant, &statement);
     context.put(&DISPUTES, &statement_position(merchant.id, period), &());
+
     emit(
         context,
         NAME,
@@ -199,6 +203,7 @@ pub(super) fn rule(
     let merchant = members::member(context, merchant)?;
     ensure(ruling.arbiter != merchant.account, Error::OwnDispute)?;
     require(context, is_text(&ruling.reason, MAX_MEMO), REASON_RULE)?;
+
     let statement = unpaid(context, &merchant, period)
         .filter(|found| found.dispute.is_some())
         .ok_or(Error::NotDisputed)?;
@@ -208,6 +213,7 @@ pub(super) fn rule(
         in_point(&fee)
     );
     require(context, ruling.refund <= fee, &rule)?;
+
     periods::pay(
         context,
         &merchant,

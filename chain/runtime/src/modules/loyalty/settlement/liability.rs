@@ -14,6 +14,7 @@ use crate::reserve::{BASKET, basket_account};
 
 /// The liability at the end of each closed statement, at the statement's position.
 pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE, "liabilities");
+/// Each merchant's record of bought and sold points.
 const BOOKS: Table<AccountId, Book> = Table::new(SETTLEMENT_MODULE, "books");
 /// The units that each account has bought from each merchant, and has not sold or spent since.
 pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> =
@@ -21,7 +22,7 @@ pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> =
 /// The points that an account in [`BOUGHT`] has in holds and scheduled transfers.
 pub(super) const ESCROWS: Table<(AccountId, AccountId), Vec<Escrow>> =
     Table::new(SETTLEMENT_MODULE, "escrows");
-/// The statements from before protocol 4 whose purchases still count.
+/// How many statements from before protocol 4 count towards `inherited`.
 const INHERITED_PERIODS: u32 = 36;
 
 /// A hold or a scheduled transfer.
@@ -39,6 +40,7 @@ pub(super) struct Lot {
 }
 
 impl Lot {
+    /// Returns up to `points` of the lot, with their proportional share of the price.
     fn part(self, points: u64) -> Self {
         let points = points.min(self.points);
         Self {
@@ -55,6 +57,7 @@ impl Lot {
     }
 }
 
+/// The per-merchant counters from which its liability is computed.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 struct Book {
     /// The sum of the merchant's entries in [`BOUGHT`].
@@ -70,10 +73,13 @@ struct Book {
 }
 
 impl Book {
+    /// Loads a merchant's book. If none is stored, derives `inherited` from the merchant's recent
+    /// statements.
     fn of(state: &impl Source, merchant: &AccountId) -> Read<Self> {
         if let Some(book) = state.entry(&BOOKS, merchant)? {
             return Ok(book);
         }
+
         let id = state
             .entry(&MEMBERS, merchant)?
             .map_or(0, |member| member.id);
@@ -90,6 +96,7 @@ impl Book {
                     .map(|closed| closed.period),
             );
         }
+
         let total = |kind| {
             periods
                 .iter()
@@ -212,6 +219,7 @@ fn liability_until<S: Source>(
     let Some(program) = state.entry(&PROGRAMS, merchant)? else {
         return Ok(Liability::default());
     };
+
     let Book {
         covered,
         bought,
@@ -224,6 +232,7 @@ fn liability_until<S: Source>(
     let awarded = totals.awarded.wrapping_sub(before.awarded);
     let redeemed = totals.redeemed.wrapping_sub(before.redeemed);
     let reversed = totals.reversed.wrapping_sub(before.reversed);
+
     let closing = state.supply(program.asset)?;
     let accounted = sum([closing, redeemed, sold, reversed]);
     // The first period under protocol 4 may have begun before the movements were counted.
@@ -236,6 +245,7 @@ fn liability_until<S: Source>(
         .entry(&BASKET, &Position(program.asset.0.into()))?
         .map_or((0, 0), |listing| (listing.points, listing.minted));
     let held = owed.saturating_sub(in_basket);
+
     let market = Market::read(state, merchant, now_ms)?;
     let value = market.as_ref().map_or(0, |market| {
         market.price(BPS).proceeds(owed).unwrap_or(u64::MAX)
@@ -245,6 +255,7 @@ fn liability_until<S: Source>(
             .as_ref()
             .map_or(0, |market| market.debit().cost(units).unwrap_or(u64::MAX))
     };
+
     let covered = covered.part(held);
     let others = held.saturating_sub(covered.points);
     let bps = if claim_until_ms.is_some() {
@@ -260,6 +271,7 @@ fn liability_until<S: Source>(
             .saturating_add(of_others)
             .saturating_add(minted),
     };
+
     let Totals {
         pending, pending_s, ..
     } = totals;
@@ -307,6 +319,7 @@ pub(crate) fn unreserved(state: &impl Source, market: &Market, now_ms: u64) -> R
     let balance = state
         .entry(&DEPOSITS, &Position(id.into()))?
         .map_or(0, |deposit| deposit.open.closing);
+
     Ok(if has_wound_down(state, merchant, now_ms)? {
         balance
     } else {
@@ -333,6 +346,7 @@ pub(crate) fn refund_instead(
     else {
         return Ok(None);
     };
+
     let gain = market.with_fee(value.saturating_sub(paid));
     Ok((gain > 0 && gain > unreserved(context, market, context.time.0)?).then_some(paid))
 }
@@ -388,6 +402,7 @@ fn change_bought(
     } else {
         context.put(&BOUGHT, &key, &own)
     }
+
     let book = Book::of(context, merchant)?;
     context.put(
         &BOOKS,
@@ -400,7 +415,8 @@ fn change_bought(
     Ok(())
 }
 
-/// Takes the cover of up to `points` from an account, gives it to `to` if there is a recipient, and returns it.
+/// Removes the cover of up to `points` from `from`, and adds it to `to` if there is a recipient.
+/// Returns the removed lot.
 pub(super) fn pass_on(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -414,6 +430,7 @@ pub(super) fn pass_on(
     else {
         return Ok(Lot::default());
     };
+
     change_bought(context, merchant, from, lot, u64::saturating_sub)?;
     to.map_or(Ok(()), |to| {
         change_bought(context, merchant, to, lot, u64::saturating_add)
@@ -421,7 +438,8 @@ pub(super) fn pass_on(
     .map(|()| lot)
 }
 
-/// Counts the points of a trade, after which the deposit has `balance`.
+/// Records a trade of points, and checks that the deposit can afford it. `balance` is the deposit
+/// after the trade.
 pub(super) fn count_trade(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -440,11 +458,13 @@ pub(super) fn count_trade(
                 ..book
             },
         );
+
         let market = Market::open(context, merchant, false)?;
         if balance < reserved(context, &market)?.saturating_add(market.with_fee(paid)) {
             let reason = "the merchant's deposit cannot pay the fees on buying these points and selling them back";
             return Err(context.reject(Error::EmptyDeposit.into(), reason));
         }
+
         return change_bought(
             context,
             merchant,
@@ -453,9 +473,11 @@ pub(super) fn count_trade(
             u64::saturating_add,
         );
     }
+
     let uncovered =
         paid.saturating_sub(pass_on(context, merchant, context.sender, None, points)?.paid);
     check_kept(context, merchant, balance, uncovered == 0)?;
+
     let book = Book::of(context, merchant)?;
     context.put(
         &BOOKS,
@@ -474,6 +496,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
     if !context.is_active(Rule::Cover) {
         return Ok(0);
     }
+
     let account = &merchant.account;
     let closed = liability(context, account, context.time.0)?;
     let Book {
@@ -483,6 +506,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
         .and_then(|market| market.price(BPS).proceeds(closed.redeemed));
     let inherited = inherited.saturating_sub(redeemed.unwrap_or(0));
     let totals = context.get(&TOTALS, account).unwrap_or_default();
+
     context.put(
         &BOOKS,
         account,

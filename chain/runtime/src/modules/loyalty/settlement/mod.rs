@@ -1,4 +1,5 @@
-//! The settlement module: merchants' deposits, and the statements that record every change of them.
+//! The settlement module: merchants' deposits, and the statements that record every change to a
+//! deposit.
 
 mod action;
 mod cover;
@@ -124,7 +125,8 @@ impl Module for Settlement {
             }
             Due::Pay { merchant, period } => {
                 let merchant = members::member(context, &merchant)?;
-                // A dispute postpones the payment, and a ruling makes it early.
+                // A dispute may have postponed the payment, or a ruling may have paid the statement
+                // already.
                 let due = unpaid(context, &merchant, period)
                     .filter(|found| found.pay_at_ms <= context.time.0);
                 due.map_or(Ok(()), |statement| {
@@ -134,7 +136,7 @@ impl Module for Settlement {
         }
     }
 
-    /// Serves [`post`] and [`record_sale`].
+    /// Serves [`post`], [`record_sale`] and the calls that update the cover of bought points.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let Posting {
             merchant,
@@ -185,13 +187,17 @@ impl Module for Settlement {
                 return Err(Fault::Forbidden.into());
             }
         };
+
         if !POSTERS.contains(&caller) || !kind.is_net() || kind == LineKind::Fee {
             return Err(Fault::Forbidden.into());
         }
+
         let merchant = members::member(context, &merchant)?;
         let sender = context.sender;
         let mut deposit = load(context, &merchant)?;
         transfer(context, &mut deposit.open, kind, units, &sender)?;
+
+        // Fractions of a unit of fee carry over to the next posting.
         let accrued = u128::from(units)
             .saturating_mul(fee_bps.into())
             .saturating_add(deposit.fee_remainder.into());
@@ -201,6 +207,7 @@ impl Module for Settlement {
             u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?,
         )?;
         deposit.fee_remainder = (accrued % WHOLE) as u64;
+
         if context.is_active(Rule::Cover) {
             liability::count_trade(
                 context,
@@ -211,6 +218,7 @@ impl Module for Settlement {
                 deposit.open.closing,
             )?;
         }
+
         save(context, &merchant, deposit);
         Ok(())
     }
@@ -219,6 +227,7 @@ impl Module for Settlement {
         let Some(point) = state.get(&POINT, &())? else {
             return Ok(None);
         };
+
         let mut owed = 0u128;
         for (Position(id), deposit) in state.scan(&DEPOSITS, 0..=u128::MAX, usize::MAX)? {
             let closed = each(state, &STATEMENTS, positions(id as u32, 0));
@@ -260,6 +269,7 @@ impl Module for Settlement {
                 deposit.open.closing,
             ]));
         }
+
         let short = all(state, &DEPOSITS)?
             .iter()
             .filter(|deposit| deposit.cover_by_ms.is_some())
@@ -269,6 +279,7 @@ impl Module for Settlement {
                 "the list of shortfalls differs from the deposits".into(),
             ));
         }
+
         Ok((balance(state, &deposits_account(), point)? < owed)
             .then(|| "the deposits are not covered".into()))
     }
@@ -277,6 +288,7 @@ impl Module for Settlement {
         let Some(at) = STATEMENTS.position_of(key).or(LIABILITIES.position_of(key)) else {
             return Ok(Vec::new());
         };
+
         let arbiters = state
             .get(&STATEMENTS, &at)?
             .and_then(|statement| statement.dispute)
@@ -322,6 +334,7 @@ impl Module for Settlement {
                     .map(|statement| statement.pay_at_ms),
             );
         }
+
         Ok(count_late(
             &deadlines,
             state.value(&parameters::ARBITRATION)?,

@@ -57,7 +57,7 @@ pub(super) fn load(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Depo
         .ok_or(Error::NoDeposit.into())
 }
 
-/// Stores a deposit, and ends its shortfall if that is covered.
+/// Stores a deposit, and clears its shortfall if the balance meets the requirement.
 pub(super) fn save(context: &mut Context<'_, '_>, merchant: &Member, mut deposit: Deposit) {
     let at = Position(merchant.id.into());
     if deposit.open.closing >= deposit.required && deposit.cover_by_ms.take().is_some() {
@@ -100,6 +100,7 @@ fn begin(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>
             merchant: merchant.account,
         }),
     );
+
     Period {
         merchant: merchant.account,
         name: merchant.name.clone(),
@@ -127,6 +128,8 @@ pub(super) fn join(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit 
     }
 }
 
+/// Closes the open period as a statement, starts the next period, and recomputes the required
+/// deposit.
 pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome {
     let mut deposit = load(context, merchant)?;
     let mut period = Period {
@@ -135,6 +138,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     };
     period.lines.extend(sales::take(context, merchant.id));
     deposit.open = begin(context, merchant, Some(&period));
+
     let [_, older, old] = deposit.volumes;
     // Trading back and forth is almost free, so the volume that counts is capped.
     let cap = if deposit.required == 0 {
@@ -149,6 +153,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     ];
     let mean =
         u64::try_from(sum(deposit.volumes.map(|volume| volume.0)).div_ceil(3)).unwrap_or(u64::MAX);
+
     // A revoked merchant gets its whole deposit back once its points are no longer sold.
     let floor = if merchant.status == Status::Revoked {
         0
@@ -159,6 +164,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
         .max(floor)
         .max(liability::close(context, merchant, period.number)?);
     deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
+
     let is_short = period.closing < deposit.required;
     if context.is_active(Rule::Customers) {
         let earlier = context
@@ -178,6 +184,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
             &(merchant.name.clone(), by),
         );
     }
+
     let hash = period.hash();
     let required = deposit.required;
     let cover_by_ms = deposit.cover_by_ms.filter(|_| is_short);
@@ -193,6 +200,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
         },
     );
     save(context, merchant, deposit);
+
     let statement = Statement {
         period,
         hash,
@@ -230,7 +238,8 @@ pub(super) fn schedule_payment(
     );
 }
 
-/// Pays a statement: its fee, less any refund, as income, and its net to the merchant.
+/// Pays a statement. Its fee, less any refund, becomes platform income, and its net goes to the
+/// merchant.
 pub(super) fn pay(
     context: &mut Context<'_, '_>,
     merchant: &Member,
@@ -239,6 +248,7 @@ pub(super) fn pay(
     let mut deposit = load(context, merchant)?;
     let period = &statement.period;
     let pot = context.pot(POT);
+
     let refund = statement.ruling.as_ref().map_or(0, |ruling| ruling.refund);
     let fee = period
         .total(LineKind::Fee)
@@ -248,6 +258,7 @@ pub(super) fn pay(
     crate::growth::count_fee(context, merchant.account, None, fee)?;
     deposit.open.book(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
+
     let is_frozen = context.is_active(Rule::Suspensions) && merchant.is_frozen(context);
     let kept = if is_frozen {
         u64::MAX
@@ -265,6 +276,7 @@ pub(super) fn pay(
         &merchant.account,
     )?;
     save(context, merchant, deposit);
+
     emit(
         context,
         NAME,
@@ -275,6 +287,7 @@ pub(super) fn pay(
             refund,
         },
     );
+
     let at = statement_position(merchant.id, period.number);
     cancel_payment(context, merchant, period.number);
     statement.paid = Some(payout);

@@ -50,6 +50,7 @@ impl Positions for Settlement {
         else {
             return Ok(None);
         };
+
         let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
         let balance = deposit.map_or(0, |deposit| deposit.open.closing);
         let units = cover_on_leaving(state, account, now_ms)?.saturating_sub(balance);

@@ -30,15 +30,16 @@ pub(crate) enum Query {
     Deposit(AccountId),
     /// Up to 256 closed statements of a merchant, starting at a period.
     Statements { merchant: AccountId, from: u32 },
-    /// Up to 256 statements that wait for an arbiter. Those after them appear as these are decided.
+    /// Up to 256 statements that wait for an arbiter. Further statements appear as these are
+    /// decided.
     Disputes,
     /// The lines that a shop's closed orders will add to the open statement.
     Sales(AccountId),
     /// A merchant's points in the open statement, and their cover at a time. It is null before protocol 4.
     Liability { merchant: AccountId, at_ms: u64 },
-    /// Like `liability`, for anyone. The movements are 0.
+    /// Like `liability`, but readable by anyone, with the movements set to 0.
     Cover { merchant: AccountId, at_ms: u64 },
-    /// A merchant's points in a closed statement. It is null if that closed before protocol 4.
+    /// A merchant's points in a closed statement. Null if the statement closed before protocol 4.
     ClosedLiability { merchant: AccountId, period: u32 },
 }
 
@@ -71,6 +72,7 @@ impl ModuleQuery for Query {
         let id = |merchant: &AccountId| {
             Ok::<_, StateError>(state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id))
         };
+
         Ok(match self {
             Self::Deposit(merchant) => {
                 Response::Deposit(state.get(&DEPOSITS, &Position(id(&merchant)?.into()))?)

@@ -20,11 +20,13 @@ pub(crate) struct Sale {
     pub(crate) proceeds: u64,
 }
 
+/// Adds a closed order to the sales lines of the member's current period.
 pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
     use LineKind::{Commissions, MallFee, Proceeds, Returns, Sales};
     let mut lines = context
         .get(&SALES_LINES, &Position(member.into()))
         .unwrap_or_default();
+
     let amounts = [
         sale.total,
         sale.refunded,
@@ -49,6 +51,7 @@ pub(super) fn book(context: &mut Context<'_, '_>, member: u32, sale: &Sale) {
             }),
         }
     }
+
     lines.sort_by_key(|line| line.kind as u8);
     context.put(&SALES_LINES, &Position(member.into()), &lines);
 }

@@ -15,7 +15,7 @@ pub(super) const SHORTFALLS: Table<Position, (String, u64)> =
 /// Whether each of a member's last twelve periods closed with a shortfall, newest first. Needs protocol 4.
 pub(crate) const RECENT_SHORTFALLS: Table<u32, Vec<bool>> =
     Table::new(SETTLEMENT_MODULE, "recent-shortfalls");
-/// The account that has all deposits, and the fees of unpaid statements.
+/// The account that holds all deposits, and the fees of unpaid statements.
 pub(super) const POT: &str = "deposits";
 
 /// Returns the position in [`STATEMENTS`] of a member's statement for a period.
@@ -44,11 +44,11 @@ pub enum LineKind {
     Refund,
     /// Buyers paid for orders that have closed. This and the following kinds sum to zero.
     Sales,
-    /// What was refunded of those orders.
+    /// The refunded part of the closed orders.
     Returns,
-    /// The platform's fee on them.
+    /// The platform's fee on the closed orders.
     MallFee,
-    /// The referrers' share of them.
+    /// The referrers' share of the closed orders.
     Commissions,
     /// The rest, which went to the merchant's account as each order closed.
     Proceeds,
@@ -113,7 +113,8 @@ pub struct Period {
     /// The deposit after all lines.
     #[serde(with = "Decimal")]
     pub closing: u64,
-    /// One line per kind, in order of first use. Those of a shop's orders are added last, when the period closes.
+    /// One line per kind, in order of first use. The lines for a shop's orders are added last, when
+    /// the period closes.
     pub lines: Vec<Line>,
     /// Hash of the previous period, or zeros.
     #[serde(with = "Hexadecimal")]
@@ -143,7 +144,7 @@ impl Period {
             .fold(0, i128::saturating_add)
     }
 
-    /// Returns the net if it is positive.
+    /// Returns the net if it is positive, and otherwise 0.
     pub(super) fn proceeds(&self) -> u64 {
         u64::try_from(self.net().max(0)).unwrap_or(u64::MAX)
     }
@@ -153,11 +154,13 @@ impl Period {
         if units == 0 {
             return Ok(());
         }
+
         self.closing = if kind.is_credit() {
             add(self.closing, units)?
         } else {
             self.closing.checked_sub(units).ok_or(Error::EmptyDeposit)?
         };
+
         match self.lines.iter_mut().find(|line| line.kind == kind) {
             Some(line) => {
                 *line = Line {
@@ -227,7 +230,7 @@ pub struct Ruling {
     pub reason: String,
 }
 
-/// A closed period, and what has become of it.
+/// A closed period, with the state of its dispute and payment.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SettlementStatement")]
 pub struct Statement {
@@ -247,7 +250,7 @@ pub struct Statement {
     pub paid: Option<u64>,
 }
 
-/// Returns the account that has all deposits.
+/// Returns the account that holds all deposits.
 pub fn deposits_account() -> AccountId {
     pot(SETTLEMENT_MODULE, POT)
 }

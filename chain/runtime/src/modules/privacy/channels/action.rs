@@ -49,7 +49,8 @@ pub enum Act {
         #[serde(with = "Base64")]
         checkpoint: Vec<u8>,
     },
-    /// Locks or burns `units` of the sender, which `to` can be paid on the peer for `timeout_ms` milliseconds.
+    /// Locks or burns `units` of the sender. The transfer can be claimed for `to` on the peer
+    /// within `timeout_ms`.
     Send {
         #[serde(with = "Hexadecimal")]
         peer: [u8; 32],
@@ -75,7 +76,7 @@ pub enum Act {
         #[serde(with = "Base64")]
         proof: Vec<u8>,
     },
-    /// The council stops all transfers over a bridge, or lets them go on.
+    /// The council pauses or resumes all transfers over a bridge.
     Pause {
         #[serde(with = "Hexadecimal")]
         peer: [u8; 32],
@@ -167,7 +168,7 @@ impl Action for Act {
         .then_some(Electorate::Seats)
     }
 
-    /// The action does not name its asset, so this counts it for any.
+    /// The action does not name its asset, so its units count as outgoing for every asset.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Send { units, .. } = self {
             *units

@@ -24,9 +24,11 @@ pub(super) fn peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer>
 
 pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Outcome {
     ensure(context.sender == council(), Code::NotCouncil)?;
+
     let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
     let mut link = link(context, &link(context, &peer.chain).peer);
     peer.chain = link.peer;
+    // An unused bridge may be connected again. It keeps the validators that it already trusts.
     let known = if context.is_active(Rule::BridgeLinks) {
         context.get(&PEERS, &peer.chain)
     } else {
@@ -44,6 +46,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
         !all.contains(&peer.chain),
         "the chain is already connected",
     )?;
+
     link.bound = if let Side::BoundVouchers { of, .. } = side {
         Some(of)
     } else {
@@ -60,6 +63,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
         ValidatorSet::new(Epoch(peer.epoch), peer.validators.clone()).is_ok(),
         "the validators are invalid",
     )?;
+
     match side {
         Side::Lock { asset } => {
             peer.asset = context
@@ -91,7 +95,9 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
             )?;
         }
     }
-    // A proof of absence shows a neighbouring entry. With these two, that is never an entry of another table.
+
+    // A proof of absence reveals a neighbouring entry. These two dummy entries ensure that the
+    // neighbour is never from another table.
     (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
     all.push(peer.chain);
     if context.is_active(Rule::BridgeLinks) {
@@ -112,6 +118,7 @@ fn check(context: &mut Context<'_, '_>, peer: &Peer, certified: &CertifiedCheckp
         );
         return Err(context.reject(Error::NotCertified.into(), reason));
     }
+
     context.charge(SIGNATURE_WORK.saturating_mul(peer.validators.len() as u64));
     let client = LightClient::trusting(
         ChainId(Digest(link(context, &peer.chain).trusted)),
@@ -152,6 +159,7 @@ pub(super) fn follow(
         .ok_or(Error::NotCertified)?;
     let epoch = add(peer.epoch, 1)?;
     ValidatorSet::new(Epoch(epoch), validators.clone()).map_err(|_| Error::NotCertified)?;
+
     context.put(
         &PEERS,
         &peer.chain,
@@ -179,6 +187,7 @@ pub(super) fn send(
         "the timeout must be between 1 ms and 30 days",
     )?;
     context.check_account(&to)?;
+
     let from = context.sender;
     let locked = context.pot(LOCKED);
     if peer.is_voucher {
@@ -188,6 +197,7 @@ pub(super) fn send(
         peer.locked = add(peer.locked, units)?;
         context.put(&PEERS, &peer.chain, &peer);
     }
+
     let id = context.get(&NEXT_ID, &()).unwrap_or(0);
     let deadline_ms = context.time.plus(timeout_ms).0;
     let transfer = Transfer {
@@ -199,6 +209,7 @@ pub(super) fn send(
         is_return: peer.is_voucher,
         deadline_ms,
     };
+
     context.put(&NEXT_ID, &(), &add(id, 1)?);
     context.put(&OUTBOX, &Position(id.into()), &transfer);
     if context.is_active(Rule::BridgeLinks) && !peer.is_voucher {
@@ -214,6 +225,7 @@ fn pay(context: &mut Context<'_, '_>, mut peer: Peer, to: &AccountId, units: u64
     if peer.is_voucher {
         return Ok(context.issue(to, peer.asset, units)?);
     }
+
     peer.locked = peer.locked.checked_sub(units).ok_or(Error::NotCovered)?;
     context.put(&PEERS, &peer.chain, &peer);
     Ok(context.transfer((&locked, to), peer.asset, units)?)
@@ -224,6 +236,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
         context.get(&CLAIMED, &(peer.chain, id)).is_none(),
         Error::TransferDone,
     )?;
+
     let link = open_link(context, &peer)?;
     let at = Position(id.into());
     let key = if link.bound.is_some() {
@@ -239,6 +252,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
             found => found.ok().map(|(transfer, _)| transfer),
         },
     };
+
     let is_ours = |transfer: &Transfer| {
         own_ids(context, &link).contains(&transfer.peer)
             && transfer.is_return != peer.is_voucher
@@ -269,13 +283,14 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
     let peer = peer(context, &transfer.peer)?;
     let event = match is_claimed(context, &peer, id, proof)? {
         (true, _) => Event::Delivered(transfer),
-        // Block times never go back, so no later block of the peer can claim it.
+        // Block times never decrease, so no later block of the peer can claim the transfer.
         (false, time) if time > transfer.deadline_ms => {
             pay(context, peer, &transfer.from, transfer.units)?;
             Event::Refunded(transfer)
         }
         (false, _) => return Err(Error::TransferOpen.into()),
     };
+
     context.delete(&OUTBOX, &Position(id.into()));
     if context.is_active(Rule::BridgeLinks) {
         context.delete(&BOUND_OUTBOX, &Position(id.into()));
@@ -345,6 +360,7 @@ pub(super) fn repoint(
         ValidatorSet::new(Epoch(0), validators.clone()).is_ok(),
         "the validators are invalid",
     )?;
+
     save_link(
         context,
         &Link {
@@ -369,6 +385,7 @@ pub(super) fn succeed(context: &mut Context<'_, '_>, predecessor: [u8; 32]) {
     let Some(peers) = context.get(&PEER_IDS, &()) else {
         return;
     };
+
     for peer in peers {
         save_link(
             context,
@@ -377,7 +394,9 @@ pub(super) fn succeed(context: &mut Context<'_, '_>, predecessor: [u8; 32]) {
                 .unwrap_or(Link::new(predecessor, peer)),
         );
     }
-    // Peers may have claimed transfers that the predecessor made after its last snapshot.
+
+    // Skip ahead so that no id is reused: peers may have claimed transfers that the predecessor
+    // made after its last snapshot.
     context.put(
         &NEXT_ID,
         &(),
@@ -417,6 +436,7 @@ fn is_claimed(
         proofs.len() == ids.len(),
         "the proofs must cover every id that this chain has had",
     )?;
+
     ids.into_iter().zip(proofs).try_fold(
         (false, u64::MAX),
         |(is_claimed, earliest), (own, proof)| {

@@ -131,6 +131,7 @@ impl Module for Channels {
                 Ok(())
             })?;
         }
+
         match section.name {
             Some(name) if !is_text(&name, 64) => {
                 Err(BadGenesis::Section("a name has 1 to 64 bytes".into()))

@@ -1,4 +1,4 @@
-//! Tables, parameters and limits of the channels module.
+//! Tables and stored types of the channels module.
 
 use crate::modules::prelude::*;
 
@@ -27,9 +27,9 @@ pub struct Peer {
     pub validators: Vec<PublicKey>,
     /// The asset on this chain.
     pub asset: AssetId,
-    /// Whether that asset is a voucher for one of the peer.
+    /// Whether `asset` is a voucher for an asset of the peer.
     pub is_voucher: bool,
-    /// Units that are locked for the peer. It can never release more.
+    /// Units that are locked for the peer. The peer can never release more than this.
     #[serde(with = "Decimal")]
     pub locked: u64,
 }
@@ -63,7 +63,8 @@ pub const LINKS: Table<[u8; 32], Link> = Table::new(CHANNELS_MODULE, "links");
 pub const BOUND_OUTBOX: Table<Position, (Transfer, AssetId)> =
     Table::new(CHANNELS_MODULE, "bound-outbox");
 
-/// What a bridge keeps when a chain continues as a successor. Both sides go on using the ids under which they connected.
+/// The identity and status of a bridge, which survive when either chain continues as a successor.
+/// Both sides keep using the ids under which they connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Link {

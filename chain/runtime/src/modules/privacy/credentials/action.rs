@@ -157,6 +157,7 @@ impl Action for Act {
         else {
             return None;
         };
+
         let header = header(chain, &issuer);
         let messages = messages(week, disclosed.iter().map(Option::as_ref));
         Some(Claim::Showing(Showing {

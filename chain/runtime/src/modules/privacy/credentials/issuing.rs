@@ -33,6 +33,7 @@ pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
             return Err(Error::AlreadyExists.into());
         }
     }
+
     let fits =
         (1..=MAX_ATTRIBUTES).contains(&issuer.attributes.len()) && are_names(&issuer.attributes);
     require(
@@ -40,12 +41,14 @@ pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
         fits,
         "an issuer has 1 to 8 distinct attributes, each of 1 to 64 bytes",
     )?;
+
     context.charge(KEY_WORK);
     require(
         context,
         is_issuer_key(&issuer.key),
         "the issuer's key is invalid",
     )?;
+
     context.put(&ISSUERS, &sender, issuer);
     Ok(())
 }
@@ -64,6 +67,7 @@ pub(super) fn apply(
         request.len() == REQUEST_BYTES && backup.len() <= MAX_BACKUP,
         "the application is malformed",
     )?;
+
     let account = context.sender;
     let at = holder_position(&issuer, &context.sender);
     if context.get(&HOLDERS, &at).is_some() {
@@ -72,6 +76,7 @@ pub(super) fn apply(
             "this account has already applied to the issuer",
         ));
     }
+
     context.put(
         &HOLDERS,
         &at,
@@ -99,6 +104,7 @@ pub(super) fn certify(
         (1..=MAX_CERTIFICATES).contains(&certificates.len()),
         "an action certifies 1 to 64 holders",
     )?;
+
     for new in certificates {
         require(
             context,
@@ -113,6 +119,7 @@ pub(super) fn certify(
             fits && (is_plain || new.signature.len() == SIGNATURE_BYTES),
             "each attribute needs a value of 1 to 64 bytes",
         )?;
+
         let is_kept = |old: &WeeklyCertificate| old.week >= now && old.week != new.week;
         if is_plain {
             let key = (context.sender, issuer.key.clone(), new.holder);
@@ -124,6 +131,7 @@ pub(super) fn certify(
             context.put(&PLAIN, &key, &kept.chain([new.clone()]).collect());
             continue;
         }
+
         let at = holder_position(&context.sender, &new.holder);
         let mut holder = context.get(&HOLDERS, &at).ok_or(Error::NotApplied)?;
         holder.certificates.retain(is_kept);

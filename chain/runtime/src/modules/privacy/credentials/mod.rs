@@ -78,6 +78,7 @@ impl Module for Credentials {
         let Some(at) = HOLDERS.position_of(key) else {
             return Ok(Vec::new());
         };
+
         let parties = |holder: Holder| {
             [holder.account, holder.issuer]
                 .map(Audience::Account)
@@ -88,7 +89,8 @@ impl Module for Credentials {
             .map_or(vec![Audience::Everyone], parties))
     }
 
-    /// An issuer's key derives from its account's key, so it is void until the issuer registers again.
+    /// Clears an issuer's key when its account's key is replaced, because the issuer's key derives
+    /// from the account's. The issuer must then register again.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let account = crate::keys::KeyReplaced::received(caller, request)?.account;
         if let Some(issuer) = context.get(&ISSUERS, &account) {

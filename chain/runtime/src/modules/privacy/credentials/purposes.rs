@@ -1,4 +1,4 @@
-//! Purposes, and what a pseudonym does in one: it enrols a session, pays and votes.
+//! Opens purposes, and lets their pseudonyms enrol sessions, pay and vote.
 
 use super::error::Error;
 use super::issuing::{MAX_TEXT, are_names};
@@ -10,6 +10,7 @@ use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
 
 const MAX_OPTIONS: usize = 16;
+/// The account that holds the budgets of all purposes.
 pub(super) const BUDGETS: &str = "budgets";
 /// The number of predecessors that the chain had at a purpose's first enrolment. It is absent if there were none.
 const GENERATIONS: Table<PurposeId, u64> = Table::new(CREDENTIALS_MODULE, "generations");
@@ -27,7 +28,7 @@ pub struct Enrol {
     pub issuer_key: Vec<u8>,
     /// The current week.
     pub week: u64,
-    /// What the purpose requires.
+    /// The disclosed attribute values, which must equal those that the purpose requires.
     pub disclosed: Vec<Option<String>>,
     /// The holder's pseudonym for the purpose.
     #[serde(with = "Base64")]
@@ -51,6 +52,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
             "this account has already used the name for a purpose",
         ));
     }
+
     let are_values = terms
         .requires
         .iter()
@@ -62,18 +64,21 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
         are_values && terms.requires.len() == issuer.attributes.len(),
         "names and values have 1 to 64 bytes",
     )?;
+
     let is_poll = (2..=MAX_OPTIONS).contains(&terms.options.len()) && are_names(&terms.options);
     require(
         context,
         is_poll || terms.options.is_empty(),
         "a poll has 2 to 16 distinct options, each of 1 to 64 bytes",
     )?;
+
     let lasts = terms.until_ms.saturating_sub(context.time.0);
     require(
         context,
         (1..=MAX_AHEAD_MS).contains(&lasts),
         "a purpose closes within the next ten years",
     )?;
+
     if let Some(allowance) = terms.allowance {
         require(
             context,
@@ -84,6 +89,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
         context.transfer((&id.owner, &budgets), allowance.asset, allowance.budget)?;
         context.schedule(Time(terms.until_ms), encode(&id));
     }
+
     context.put(
         &PURPOSES,
         &id,
@@ -139,6 +145,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
         .get(&ISSUERS, &purpose.terms.issuer)
         .ok_or(Error::NotCredentialIssuer)?
         .key;
+
     if (issuer, issuer_key, week, &disclosed)
         != (
             purpose.terms.issuer,
@@ -149,7 +156,9 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
     {
         return Err(Error::WrongCredential.into());
     }
-    // Pseudonyms depend on the chain's id, so a holder would get a second one on a successor.
+
+    // Pseudonyms depend on the chain's id, so a holder could enrol a second pseudonym on a
+    // successor chain.
     if context.is_active(Rule::Predecessors)
         && let Some(all) = context.get(&wmall_ledger::PREDECESSORS, &())
     {
@@ -162,10 +171,11 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
         }
         context.put(&GENERATIONS, &id, &generation);
     }
+
     let at = (id.clone(), pseudonym.clone());
     let earlier = context.get(&PSEUDONYMS, &at);
     match &earlier {
-        // The session of an earlier enrolment may have gone on to another pseudonym.
+        // End the earlier session, unless its account has since enrolled another pseudonym.
         Some(earlier)
             if context
                 .get(&SESSIONS, &(id.clone(), earlier.session))
@@ -191,6 +201,7 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
             context.put(&PURPOSES, &id, &purpose);
         }
     }
+
     context.put(
         &PSEUDONYMS,
         &at,
@@ -231,6 +242,7 @@ pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
     let Ok(Purpose { terms, .. }) = open_purpose(context, id) else {
         return false;
     };
+
     let signed = context
         .get(&HOLDERS, &holder_position(&terms.issuer, &context.sender))
         .map(|holder| holder.certificates);
@@ -241,6 +253,7 @@ pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
         return false;
     };
     let plain = context.get(&PLAIN, &(terms.issuer, issuer.key, context.sender));
+
     // A plain certificate comes first, so that it can correct a signed one.
     let current = plain
         .into_iter()
@@ -280,6 +293,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: &PurposeId, option: u8) ->
         usize::from(option) < purpose.votes.len(),
         "the poll has no such option",
     )?;
+
     purpose
         .votes
         .iter_mut()

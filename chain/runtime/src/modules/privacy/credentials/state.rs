@@ -17,6 +17,7 @@ pub const PURPOSES: Table<PurposeId, Purpose> = Table::new(CREDENTIALS_MODULE, "
 /// The pseudonym that an account has enrolled for a purpose.
 pub(super) const SESSIONS: Table<(PurposeId, AccountId), Vec<u8>> =
     Table::new(CREDENTIALS_MODULE, "sessions");
+/// The latest enrolment of each pseudonym, by purpose and pseudonym.
 pub(super) const PSEUDONYMS: Table<(PurposeId, Vec<u8>), Enrolment> =
     Table::new(CREDENTIALS_MODULE, "pseudonyms");
 
@@ -57,7 +58,8 @@ pub fn holder_position(issuer: &AccountId, holder: &AccountId) -> Position {
     Position(u128::from_be_bytes((*issuer, *holder).suffix()))
 }
 
-/// An account that certifies attributes. Neither field ever changes, so all its holders look alike.
+/// An account that certifies attributes. All its holders share one key and one list of attributes,
+/// so they look alike. The attributes never change; the key can be replaced from protocol 4 on.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "CredentialIssuer")]
 pub struct Issuer {
@@ -94,7 +96,7 @@ pub struct Holder {
     pub request: Vec<u8>,
     /// That secret, encrypted by the holder for itself.
     pub backup: Vec<u8>,
-    /// At most one for each of two weeks.
+    /// The holder's certificates: at most two, for different weeks.
     pub certificates: Vec<WeeklyCertificate>,
 }
 
@@ -122,7 +124,7 @@ pub struct Allowance {
     /// Units for each pseudonym.
     #[serde(with = "Decimal")]
     pub units: u64,
-    /// Units that are left for all of them.
+    /// Units that remain for future pseudonyms.
     #[serde(with = "Decimal")]
     pub budget: u64,
 }
@@ -130,7 +132,7 @@ pub struct Allowance {
 /// The rules of a purpose.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct PurposeTerms {
-    /// Whose credentials count.
+    /// The issuer whose credentials are accepted.
     pub issuer: AccountId,
     /// For each attribute of the issuer, the value that a holder must disclose, or null if it stays hidden.
     pub requires: Vec<Option<String>>,

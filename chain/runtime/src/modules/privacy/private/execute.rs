@@ -19,6 +19,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, name: &String, bucket: Strin
         is_text(&bucket, 63),
         "a bucket's name has 1 to 63 bytes",
     )?;
+
     let owner = context.sender;
     let number = context.get(&COUNT, &()).unwrap_or(0);
     context.get(&READERS, &owner).ok_or(Error::NoReaderKey)?;
@@ -32,6 +33,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, name: &String, bucket: Strin
             ))
         };
     }
+
     context.put(&COUNT, &(), &number.checked_add(1).ok_or(Code::Overflow)?);
     context.put(
         &COLLECTIONS,
@@ -66,6 +68,7 @@ pub(super) fn set_member(
         is_member || account != collection.owner,
         "the owner cannot be removed",
     )?;
+
     if !is_member {
         collection.members.retain(|member| *member != account);
     } else if !collection.members.contains(&account) {
@@ -78,6 +81,7 @@ pub(super) fn set_member(
         collection.members.push(account);
         context.appoint(account);
     }
+
     context.put(&COLLECTIONS, name, &collection);
     Ok(())
 }

@@ -39,6 +39,7 @@ impl Module for Private {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let sender = context.sender;
         let time_ms = context.time.0;
+
         match act {
             Act::Register { key } => register(context, &sender, &key)?,
             Act::Create { collection, bucket } => create(context, &collection, bucket)?,
@@ -53,6 +54,7 @@ impl Module for Private {
                 } = context
                     .get(&COLLECTIONS, &collection)
                     .ok_or(Error::UnknownRecord)?;
+
                 let at = record_position(number, &id);
                 match context.get(&RECORDS, &at) {
                     _ if !members.contains(&sender) => {
@@ -91,6 +93,7 @@ impl Module for Private {
                         "only its author or the owner can purge a record",
                     ));
                 }
+
                 context.put(
                     &RECORDS,
                     &at,
@@ -104,6 +107,8 @@ impl Module for Private {
         Ok(())
     }
 
+    /// Replaces a registered reader key when its account's key is replaced, or deletes it if the
+    /// notice has no new reader key.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let KeyReplaced {
             account,

@@ -28,7 +28,7 @@ pub struct Move {
     pub offset: [u8; 32],
     /// The asset's auditor, who must sign too.
     pub auditor: Option<AccountId>,
-    /// The sender's own id for the payment, which counts once. May be empty.
+    /// The sender's idempotency key for the payment. May be empty.
     pub reference: String,
     /// A range proof for the outputs. Empty without outputs.
     #[serde(with = "Base64")]
@@ -51,7 +51,8 @@ impl Move {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// Allows hidden amounts of `asset`, or changes its `auditor`. For its issuer, or for POINT the council.
+    /// Allows hidden amounts of `asset`, or changes its `auditor`. The sender must be the asset's
+    /// issuer, or the council for POINT.
     Enable {
         asset: AssetId,
         auditor: Option<AccountId>,
@@ -72,7 +73,8 @@ impl Act {
     }
 }
 
-/// A retry has other notes and commitments, so a reference stands only for what is public.
+/// Returns the part of a move that a retry must match. Only public values count, because a retry
+/// has different notes and commitments.
 pub(super) fn public_part(asset: AssetId, payee: Option<AccountId>, amounts: (u64, u64)) -> Body {
     Body {
         module: SHIELDED_MODULE,
@@ -80,8 +82,9 @@ pub(super) fn public_part(asset: AssetId, payee: Option<AccountId>, amounts: (u6
     }
 }
 
-/// Returns the [content](crate::payments::Referenced::content) of a reference, from the owner of the first output if that
-/// is not the sender, and the units that are shielded and unshielded.
+/// Returns the [content](crate::payments::Referenced::content) of a move's reference. `payee` is
+/// the owner of the first output, unless that is the sender. `amounts` are the units shielded and
+/// unshielded.
 pub fn reference_content(
     asset: AssetId,
     payee: Option<AccountId>,

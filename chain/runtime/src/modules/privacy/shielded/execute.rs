@@ -12,8 +12,9 @@ use crate::modules::prelude::*;
 use crate::point::POINT;
 use crate::private::READERS;
 
-/// Work of adding one commitment, and of comparing the sums.
+/// Work of adding one commitment.
 const POINT_WORK: u64 = 1024;
+/// Work of comparing the sums of the inputs and the outputs.
 const BALANCE_WORK: u64 = 8192;
 
 pub(super) fn enable(
@@ -34,11 +35,13 @@ pub(super) fn enable(
                 .ok_or(crate::private::Error::NoReaderKey)
         })
         .transpose()?;
+
     let at = Position(asset.0.into());
     let (total, before) = context
         .get(&POOLS, &at)
         .map_or((0, None), |pool| (pool.total, pool.auditor));
-    // An auditor that does not sign freezes every note, and the holders have not agreed to that.
+    // An auditor can freeze every note by refusing to sign, which the holders of an unfreezable
+    // asset have not agreed to.
     let may_freeze = context
         .get(&ASSET_TERMS, &asset)
         .is_some_and(|terms| terms.freezable);
@@ -47,6 +50,7 @@ pub(super) fn enable(
         total == 0 || before.is_some() || auditor.is_none() || may_freeze,
         "an asset that cannot be frozen gets its first auditor only while the pool is empty",
     )?;
+
     context.put(
         &POOLS,
         &at,
@@ -77,6 +81,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     {
         return Err(Error::NeedsAuditor.into());
     }
+
     let lengths = (SEALED_BYTES, pool.auditor.map_or(0, |_| SEALED_BYTES));
     let fits = action.spend.len() <= MAX_INPUTS
         && action.outputs.len() <= MAX_COMMITMENTS
@@ -91,6 +96,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
         fits,
         "an action spends an amount or up to 16 notes, and creates up to 4 well-formed notes",
     )?;
+
     if context.get(&FROZEN, &(asset, sender.prefix())).is_some() {
         return Err(Fault::Frozen.into());
     }
@@ -105,6 +111,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
         inputs.push(note.ok_or(Error::UnknownNote)?.output.commitment);
         context.delete(&NOTES, &at);
     }
+
     context.charge(
         POINT_WORK
             .saturating_mul(inputs.len().saturating_add(action.outputs.len()) as u64)
@@ -117,6 +124,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
     ) {
         return Err(Error::Unbalanced.into());
     }
+
     let mut id = context.get(&NEXT_ID, &()).unwrap_or(0);
     for output in &action.outputs {
         context
@@ -136,10 +144,12 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
         id = add(id, 1)?;
     }
     context.put(&NEXT_ID, &(), &id);
+
     pool.total = add(pool.total, shield)?
         .checked_sub(unshield)
         .ok_or(Error::PoolEmpty)?;
     context.put(&POOLS, &Position(asset.0.into()), &pool);
+
     let account = context.pot(POOL);
     for (parties, units) in [
         ((&sender, &account), shield),

@@ -14,6 +14,7 @@ pub(super) const NEXT_ID: Table<(), u64> = Table::new(SHIELDED_MODULE, "next-id"
 pub const MAX_INPUTS: usize = 16;
 /// Length of an encrypted opening: an HPKE key, the amount, the seed and a tag.
 pub const SEALED_BYTES: usize = 32 + 8 + 32 + 16;
+/// The account that holds the shielded units of all assets.
 pub(super) const POOL: &str = "pool";
 
 /// The hidden part of an asset's supply.
