@@ -18,10 +18,12 @@ fn the_first_block_and_its_checkpoint_are_pinned() {
     let transaction = signed(chain.act(1, 0, transfer(2, 5)), &[1]);
     let id = Digest(transaction.unsigned.id().0);
     let bytes = hash(&encode(&transaction));
+
     let header = chain.run(vec![transaction]).header;
     let root = state_root(&chain.state);
     let checkpoint =
         Checkpoint::behind(&header, &chain.state, (root, chain.state.len() as u64)).unwrap();
+
     let expected = [
         "4109cbbed5de5d02c4805c1183af6ba9e7e0e4899dd86cd42b292fd102787a55",
         "f6c8d9f6223e6d12690e7a9619d0692f2fccf460cc9869ddaa2c0a169409d18e",
@@ -122,6 +124,7 @@ fn payloads_receipts_and_the_history_are_pinned() {
         Duty::Rejoin { nonce: Nonce(7) }.body(),
         Duty::Evidence(b"evidence".to_vec()).body(),
     ];
+
     let events = vec![Event {
         module: 2,
         topic: "t".into(),
@@ -135,6 +138,7 @@ fn payloads_receipts_and_the_history_are_pinned() {
     };
     let mut history = Frontier::default();
     (0..7).for_each(|n| history.push(&Digest([n; 32])));
+
     let expected = [
         "815e69dee95542f0103aab9d3ba46ef3e29029b5cdb5357d4b4c28f59bfbad70",
         "fedd482e0afeef073e0e9742f1123b4071f5c6fe5f1ee8babf6dfe0be7af9dd9",

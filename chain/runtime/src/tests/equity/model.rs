@@ -7,15 +7,17 @@ use std::collections::BTreeSet;
 use crate::tests::fixtures::association::*;
 
 const TRADERS: [u8; 4] = [TEA, NOODLE, ALICE, BOB];
-/// The model's numbers for the modules' accounts, and for all beneficiaries together.
+/// The model's number for the income account. The next two numbers stand for other module accounts.
 const INCOME: u8 = 100;
 const BUYBACK: u8 = 101;
 const TREASURY: u8 = 102;
+/// The model's number for all beneficiaries of vesting together.
 const VESTED: u8 = 103;
 /// Units of WMALL times a price, divided by this, are units of POINT.
 const SCALE: i128 = 10_000_000_000;
 const WHOLE: i128 = ONE_WMALL as i128;
 const DAILY_LIMIT: i128 = 4 * WHOLE;
+/// The number of operation kinds that `Model::apply` accepts.
 const KINDS: u8 = 14;
 
 #[derive(Clone, Copy)]
@@ -53,18 +55,20 @@ struct Model {
     listed: u64,
     balances: BTreeMap<(u8, AssetId), i128>,
     burnt: i128,
-    /// In order of scheduling.
+    /// Scheduled events and their due times. Events with the same time run in the order they were
+    /// scheduled.
     queue: Vec<(u64, Due)>,
     orders: Vec<Order>,
     /// The time, the price and the units of each auction.
     trades: Vec<(u64, i128, i128)>,
+    /// Units traded with the treasury, by side (true for a bid) and day.
     used: BTreeMap<(bool, u64), i128>,
     locked: BTreeMap<u8, i128>,
     /// The owner and the units of each unlock, and when they return.
     unlocks: Vec<(u8, i128, u64)>,
     votes_until: u64,
     ballots: Vec<Ballot>,
-    /// The dividends that are still to accrue, and by when.
+    /// The dividends that have not accrued yet, and the time by which all of them will have.
     pending: (f64, u64),
     accrued: BTreeMap<u8, f64>,
 }
@@ -77,7 +81,7 @@ fn with_commission(value: i128, bps: i128) -> i128 {
     value + value * bps / 10_000
 }
 
-/// Returns the price of an auction, and what each order trades.
+/// Returns the clearing price of an auction, and the units that each order trades.
 fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
     let merit = |price: i128| {
         let side = |is_bid| {
@@ -100,6 +104,7 @@ fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
             Reverse((side(true) - side(false)).abs()),
         )
     };
+
     let best = orders
         .iter()
         .map(|order| merit(order.price))
@@ -111,6 +116,7 @@ fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
             .map(|order| order.price)
             .filter(|price| merit(*price) == best),
     );
+
     let fill = |(index, own): (usize, &Order)| {
         let side = orders
             .iter()
@@ -131,7 +137,9 @@ fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
         traded * own.units / offered
             + i128::from((level.iter().filter(|(at, _)| *at < index).count() as i128) < left)
     };
-    // If one side is left with units at all of these prices, it competes for the trade.
+
+    // If one side has a surplus at all the best prices, the price least favourable to that side is
+    // chosen.
     let surplus = |price: i128| {
         orders
             .iter()
@@ -147,6 +155,7 @@ fn clear(orders: &[Order]) -> Option<(i128, Vec<i128>)> {
         (_, highest) if surplus(highest) > 0 => highest,
         (lowest, highest) => (lowest + highest) / 2,
     };
+
     Some((price, orders.iter().enumerate().map(fill).collect()))
 }
 
@@ -155,6 +164,8 @@ impl Model {
         self.balances.get(&(who, asset)).copied().unwrap_or(0)
     }
 
+    /// Changes a balance. Returns `None`, without undoing the change, if the balance becomes
+    /// negative.
     fn add(&mut self, who: u8, asset: AssetId, units: i128) -> Option<()> {
         let balance = self.balances.entry((who, asset)).or_default();
         *balance += units;
@@ -229,9 +240,11 @@ impl Model {
             held,
             until: 0,
         }));
+
         let (price, fills) = clear(&all)?;
         self.trades
             .push((self.now, price, fills.iter().sum::<i128>() / 2));
+
         for (order, units) in all.iter_mut().zip(fills).filter(|(_, units)| *units > 0) {
             let value = if order.is_bid {
                 cost(units, price)
@@ -241,6 +254,7 @@ impl Model {
             let commission = value * order.bps / 10_000;
             self.add(BROKER, POINT, commission);
             self.add(INCOME, POINT, if order.is_bid { value } else { -value });
+
             order.units -= units;
             if order.who == BUYBACK {
                 self.add(BUYBACK, POINT, -value);
@@ -258,6 +272,7 @@ impl Model {
                 order.held -= units;
             }
         }
+
         all.truncate(self.orders.len());
         self.orders = all;
         self.close_orders(|_, order| order.units == 0);
@@ -275,6 +290,7 @@ impl Model {
                 self.pay((INCOME, BUYBACK), POINT, units / 5);
                 self.pay((INCOME, TREASURY), POINT, units - units / 2 - units / 5);
                 self.pending = (self.pending.0 + (units / 2) as f64, now + DAY);
+
                 if self.has(BUYBACK, POINT) > 0 && self.orders.iter().any(|order| !order.is_bid) {
                     self.call_auction();
                 }
@@ -299,6 +315,7 @@ impl Model {
                         .map(|vote| vote.1)
                         .sum::<i128>()
                 };
+
                 let has_quorum = sum(true) + sum(false) >= quorum;
                 self.add(
                     if has_quorum { proposer } else { TREASURY },
@@ -337,6 +354,7 @@ impl Model {
         for (who, units) in TRADERS.into_iter().zip(shares) {
             *self.accrued.entry(who).or_default() += released * units as f64 / total;
         }
+
         self.now = now;
         self.pending.0 = pending - released;
         let vested = Allocation::ALL[..7]
@@ -344,11 +362,13 @@ impl Model {
             .map(|allocation| i128::from(allocation.due(self.listed, now)));
         self.balances
             .insert((VESTED, WMALL), vested.sum::<i128>() - 10_000_000 * WHOLE);
+
         self.close_orders(|_, order| order.until <= now);
         for (who, units, _) in Vec::from_iter(self.unlocks.extract_if(.., |unlock| unlock.2 <= now))
         {
             self.add(who, WMALL, units);
         }
+
         self.queue.sort_by_key(|(at, _)| *at);
         let count = self.queue.partition_point(|(at, _)| *at <= now);
         Vec::from_iter(self.queue.drain(..count))
@@ -364,6 +384,7 @@ impl Model {
             .count()
             < 16;
         (is_allowed && order.units * order.price / SCALE >= 10_000).then_some(())?;
+
         let held = if order.is_bid {
             with_commission(cost(order.units, order.price), order.bps)
         } else {
@@ -379,6 +400,7 @@ impl Model {
         let used = self.used.entry((is_bid, self.now / DAY)).or_default();
         *used += units;
         (*used <= DAILY_LIMIT).then_some(())?;
+
         let (buyer, seller, value) = match is_bid {
             true => (who, TREASURY, cost(units, mean * 102 / 100)),
             false => (TREASURY, who, units * (mean * 98 / 100) / SCALE),
@@ -408,6 +430,7 @@ impl Model {
             .count();
         let until = self.now + 7 * DAY;
         let quorum = ((self.weight(TEA) + self.weight(NOODLE) + 4) / 5).max(1);
+
         self.queue.push((until, Due::Tally(self.ballots.len())));
         self.ballots.push(Ballot {
             proposer,
@@ -428,6 +451,7 @@ impl Model {
         let units = i128::from(random[4]) * 20_011 + 50_000;
         let side = if is_bid { Side::Buy } else { Side::Sell };
         let amount = units as u64;
+
         let (body, outcome) = match kind {
             ..=4 => {
                 let price = 99_000_000 + i128::from(random[5] % 5) * 700_001;
@@ -444,6 +468,7 @@ impl Model {
                     price: price as u64,
                     commission: Some(commission),
                 };
+
                 let order = Order {
                     who,
                     is_bid,
@@ -534,6 +559,7 @@ impl Model {
                     "{units} of {}",
                     self.accrued[&who]
                 );
+
                 self.accrued.insert(who, self.accrued[&who] - units as f64);
                 (
                     Equity::Claim.body(),
@@ -585,6 +611,7 @@ impl Model {
                 )
             }
         };
+
         (vec![who], body, outcome)
     }
 
@@ -607,6 +634,7 @@ impl Model {
 fn random_histories_match_the_model() {
     let mut founded = Chain::listed(&TRADERS).upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     founded = founded.with("market.min_volume", ONE_WMALL);
+
     // The histories pay income directly, because fees would need a model of the points protocol too.
     let marks = wmall_ledger::Table::<Position, u32>::new(0, "module-accounts");
     founded
@@ -627,6 +655,7 @@ fn random_histories_match_the_model() {
         .body(),
     );
     founded.ok(COUNCIL, Gov::HandOver.body());
+
     for seed in 0..u64::from(histories() / 25) {
         let mut chain = founded.copy();
         let listed = founded.equity().listed_ms.unwrap();
@@ -641,6 +670,7 @@ fn random_histories_match_the_model() {
             ..Model::default()
         };
         model.run(Due::Election);
+
         for step in 0..600u64 {
             let random = *blake3::hash(&encode(&(seed, step))).as_bytes();
             chain.now += [MINUTE, MINUTE, HOUR, 7 * HOUR, DAY, 3 * DAY]
@@ -649,6 +679,7 @@ fn random_histories_match_the_model() {
             model.advance(chain.time() + 1);
             chain.wait(1);
             model.advance(chain.time() + 1);
+
             let kind = random[1] % KINDS;
             let mut next = model.clone();
             let (signers, body, outcome) = next.apply(&chain, kind, random);
@@ -659,6 +690,7 @@ fn random_histories_match_the_model() {
                 model = next;
                 seen.insert(kind);
             }
+
             for (who, id, asset) in Model::accounts() {
                 assert_eq!(
                     i128::from(chain.held(&id, asset)),
@@ -666,12 +698,14 @@ fn random_histories_match_the_model() {
                     "{place}: {asset} of {who}"
                 );
             }
+
             let equity::Overview { supply, income, .. } = chain.equity();
             assert_eq!(i128::from(WMALL_SUPPLY - supply), model.burnt, "{place}");
             assert!(income.claimed <= income.dividends);
         }
         assert_eq!(i128::from(chain.burnt()), model.burnt);
     }
+
     assert_eq!(
         seen.len(),
         usize::from(KINDS),

@@ -4,13 +4,17 @@ use wmall_ledger::{ModuleParameter, Runtime};
 
 use crate::tests::fixtures::association::*;
 
+/// Executes the measure `harm`, and asserts that elections continue and that the seats can still
+/// execute `repair`.
 fn assert_recovers(mut chain: Chain, harm: Body, repair: Body) {
     assert_eq!(chain.resolve(vec![harm], &SEATS[1..]), Stage::Executed);
+
     let election = chain.association().election.unwrap().number;
     for ms in [DAY, 9 * DAY, 800 * DAY] {
         chain.answer(&SEATS);
         chain.pass(ms);
     }
+
     assert!(chain.association().election.unwrap().number > election);
     assert_eq!(
         (chain.resolve(vec![repair], &SEATS[..3]), chain.seats()),
@@ -26,6 +30,7 @@ fn no_value_halts_the_chain_or_locks_governance() {
         base.resolve(vec![base.upgrade(4, &SEATS).body()], &SEATS),
         Stage::Executed
     );
+
     base.pass(180 * DAY);
     base.ok(TEA, Gov::Stand(base.node(TEA, 20)).body());
     base.ok(
@@ -37,7 +42,8 @@ fn no_value_halts_the_chain_or_locks_governance() {
     );
     base.ok(BOB, give(income_account(), POINT, 1000));
 
-    // Later protocols take no plain transfer as income.
+    // Upgrade only after the transfer, because later protocols reject plain transfers to the income
+    // account.
     for protocol in 5..=wmall_ledger::NEWEST_PROTOCOL {
         assert_eq!(
             base.resolve(vec![base.upgrade(protocol, &SEATS).body()], &SEATS),
@@ -59,6 +65,7 @@ fn no_value_halts_the_chain_or_locks_governance() {
             .into_iter()
             .for_each(|value| assert_recovers(base.copy(), set(name, value), set(name, default)));
     }
+
     let every = |value: fn(&ModuleParameter) -> u64| {
         Decision::ModuleParameters(
             all.iter()
@@ -70,6 +77,7 @@ fn no_value_halts_the_chain_or_locks_governance() {
     for extreme in [every(|one| one.range.0), every(|one| one.range.1)] {
         assert_recovers(base.copy(), extreme, every(|one| one.default));
     }
+
     let fees = FeeRule {
         asset: WMALL,
         base: u64::MAX,

@@ -26,6 +26,7 @@ proptest! {
             quotes.iter().filter(|one| one.is_bid == is_bid && accepts(one, price)).map(|one| one.units).sum::<u64>()
         };
         let most = (1..8).map(|price| offered(true, price).min(offered(false, price))).max().unwrap();
+
         let (price, fills) = clear(&quotes, 3).unwrap_or_default();
         for is_bid in [true, false] {
             let side = quotes.iter().zip(&fills).filter(|(quote, _)| quote.is_bid == is_bid);
@@ -39,6 +40,7 @@ proptest! {
 fn the_order_within_a_block_changes_nothing() {
     let mut base = Chain::listed(&TRADERS);
     base.trade_at(10_000);
+
     for seed in 0..20u8 {
         let random = |number: u8| *blake3::hash(&[seed, number]).as_bytes();
         let order = |lane: u8| {
@@ -62,6 +64,7 @@ fn the_order_within_a_block_changes_nothing() {
                 &[who],
             )
         };
+
         let results = [0, 1, 2].map(|shuffle| {
             let mut chain = base.copy();
             let mut block = Vec::from_iter((1..16).map(order));
@@ -73,6 +76,7 @@ fn the_order_within_a_block_changes_nothing() {
                 TRADERS.map(|who| [POINT, WMALL].map(|asset| chain.has(who, asset))),
             )
         });
+
         assert_eq!(results[0].0.auctions.len(), 2);
         assert!(
             results.iter().all(|result| *result == results[0]),
@@ -97,6 +101,7 @@ fn points_trade_with_a_commission_and_the_rest_expires() {
             ..terms(side, 0, ticks)
         })
     };
+
     let out_of_bounds = Code::OutOfBounds as u16;
     for (body, code) in [
         (order(Side::Sell, 1000, 100, (BROKER, 51)), out_of_bounds),
@@ -119,6 +124,7 @@ fn points_trade_with_a_commission_and_the_rest_expires() {
         chain.code(ALICE, order(Side::Sell, 1000, 100, (MAKER, 1))),
         0
     );
+
     chain.ok(ALICE, order(Side::Sell, 1000, 90, (BROKER, 50)));
     chain.ok(BOB, order(Side::Buy, 400, 110, (BROKER, 10)));
     chain.pass(MINUTE);
@@ -126,6 +132,7 @@ fn points_trade_with_a_commission_and_the_rest_expires() {
         [ALICE, BOB, BROKER].map(|who| chain.has(who, POINT)),
         [FUNDS + 39_800, FUNDS - 40_040, 240]
     );
+
     let [rest] = chain.orders(ALICE)[..] else {
         panic!()
     };
@@ -136,6 +143,7 @@ fn points_trade_with_a_commission_and_the_rest_expires() {
         ),
         (600, 1503)
     );
+
     chain.pass(HOUR);
     assert_eq!(
         (
@@ -154,6 +162,7 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
         .iter()
         .for_each(|who| chain.ok(GATEWAY, attest(*who, FUNDS, &who.to_string())));
     chain.pass(MINUTE - chain.time() % MINUTE);
+
     let commission = Some(Commission {
         broker: account(BROKER),
         bps: 50,
@@ -164,6 +173,7 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
             ..terms(side, 2, ticks)
         })
     };
+
     for (number, who) in (0..).zip(&crowd[..32]) {
         let (side, ticks) = if number < 16 {
             (Side::Buy, 11_000 + number)
@@ -173,6 +183,7 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
         (0..16).for_each(|_| chain.ok(*who, order(side, ticks)));
         assert_eq!(chain.code(*who, order(side, ticks)), 1501);
     }
+
     let better = terms(Side::Buy, 2, 12_000);
     let fleeting = Market::Place {
         terms: better,
@@ -195,6 +206,7 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
         [11_000, 11_001].map(|ticks| chain.code(crowd[32], order(Side::Buy, ticks))),
         [1502, 0]
     );
+
     assert_eq!(
         chain.code(
             crowd[32],
@@ -206,9 +218,11 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
         1507
     );
     assert_eq!(chain.orders(crowd[0]).len(), 15);
+
     let mut upgraded = chain.copy().upgraded();
     upgraded.pass(MINUTE);
     assert_eq!(upgraded.book(WMALL).auctions[0].units, 512 * ONE_WMALL);
+
     chain.pass(MINUTE);
     let book = chain.book(WMALL);
     assert_eq!(
@@ -238,12 +252,14 @@ fn a_swap_needs_both_signatures_and_moves_both_assets_or_none() {
         }
         .body()
     };
+
     assert_eq!(chain.code(ALICE, swap(5)), 1506);
     let sponsored = Unsigned {
         fee_payer: Some(account(BOB)),
         ..chain.by(ALICE, swap(5)).unsigned
     };
     assert_eq!(chain.one(signed(sponsored, &[ALICE, BOB])), Ok((1506, 0)));
+
     assert_eq!(
         [FUNDS + 1, 5, 5].map(|units| chain.jointly(&[ALICE, BOB], swap(units))),
         [Code::TooLittle as u16, 0, 0]
@@ -266,6 +282,7 @@ fn the_buyback_and_the_treasury_stay_near_recent_prices() {
         }
         .body()
     };
+
     let [subscription_limit, redemption_limit] = [2 * ONE_WMALL, 3 * ONE_WMALL];
     chain.ok(
         COUNCIL,
@@ -278,6 +295,7 @@ fn the_buyback_and_the_treasury_stay_near_recent_prices() {
         .body(),
     );
     chain.ok(FINANCE, give(income_account(), POINT, 510_000));
+
     assert_eq!(chain.code(ALICE, trade(Side::Sell, 1, 0)), 1504);
     [10_000, 40_000]
         .into_iter()
@@ -303,11 +321,13 @@ fn the_buyback_and_the_treasury_stay_near_recent_prices() {
         [3, 2].map(|whole| chain.code(BOB, trade(Side::Buy, whole, 40_800 * whole))),
         [1505, 0]
     );
+
     let equity = chain.equity();
     assert_eq!(
         (equity.treasury_point, equity.treasury_wmall),
         (153_000 - 29_400 + 81_600, ONE_WMALL)
     );
+
     chain.pass(DAY + HOUR);
     assert_eq!(chain.code(ALICE, trade(Side::Sell, 1, 0)), 1504);
 }
@@ -319,8 +339,10 @@ fn only_its_owner_cancels_an_order_and_gets_its_funds_back() {
     let cancel = Market::Cancel {
         order: chain.orders(ALICE)[0].id,
     };
+
     assert_ne!(chain.code(BOB, cancel.body()), 0);
     assert!(chain.has(ALICE, POINT) < FUNDS);
+
     chain.ok(ALICE, cancel.body());
     assert_eq!(
         (chain.orders(ALICE).len(), chain.has(ALICE, POINT)),

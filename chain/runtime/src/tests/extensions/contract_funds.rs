@@ -34,6 +34,7 @@ fn module_accounts_take_only_what_can_leave() {
             assert_eq!(chain.outcome(ALICE, ALICE, body), expected, "{name}");
         }
     }
+
     chain.fails(
         TEA,
         award(TEA, "a", Customer::Account(account_of(2)), 1),
@@ -50,7 +51,7 @@ fn module_accounts_take_only_what_can_leave() {
         "module_account",
     );
 
-    // A contract from before the upgrade still takes transfers, but earns nothing.
+    // A contract deployed before the upgrade still accepts transfers, but earns no dividends.
     chain.ok(TEA, give(account_of(1), WMALL, 1_000_000 * ONE_WMALL));
     chain.buy_and_close(ALICE, &[("pot", 2)]);
     (0..3).for_each(|_| chain.pass(DAY));
@@ -70,6 +71,7 @@ fn owner_sees_payers_and_returns_only_their_payments() {
     [TEA, NOODLE]
         .into_iter()
         .for_each(|who| chain.ok(who, fund()));
+
     let buying = chain.by(
         ALICE,
         send(
@@ -104,16 +106,18 @@ fn owner_sees_payers_and_returns_only_their_payments() {
         }
         .body()
     };
+
     chain.fails(TEA, give_back(NOODLE, 100), "contract_enabled");
     chain.fails(
         NOODLE,
         Contracts::Stop { contract: 1 }.body(),
         "not_contract_owner",
     );
+
     chain.ok(TEA, Contracts::Stop { contract: 1 }.body());
     chain.fails(NOODLE, fund(), "contract_disabled");
 
-    // The contract has passed this payment on.
+    // The contract has already forwarded Alice's payment, so it cannot be returned.
     chain.fails(TEA, give_back(ALICE, 1), "above_payments");
     chain.fails(TEA, give_back(TEA, 101), "above_payments");
     chain.ok(TEA, give_back(TEA, 100));
@@ -147,6 +151,7 @@ fn payers_share_what_a_contract_has_spent() {
         }
         .body(),
     );
+
     let funds = |units| Funds {
         asset: POINT,
         units,

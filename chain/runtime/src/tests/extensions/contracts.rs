@@ -62,6 +62,7 @@ pub(crate) fn deploy_promotion() -> Body {
 }
 
 impl Chain {
+    /// Simulates a call without sending a transaction.
     fn trial(&self, who: u8, call: &Call) -> Trial {
         self.ask(
             "contracts",
@@ -69,6 +70,7 @@ impl Chain {
         )
     }
 
+    /// Returns a chain with the contracts `stamp-card` (number 1) and `misbehave` (number 2).
     fn with_contracts() -> Self {
         let mut chain = Self::consortium().upgraded().with("ledger.restricted", 1);
         chain.ok(TEA, deploy_stamp_card());
@@ -83,9 +85,11 @@ fn a_contract_awards_only_as_staff_and_within_its_limit() {
     let buy = |reference| send(call(1, "buy", &[], 10), 60_000, reference);
     (0..2).for_each(|_| chain.ok(ALICE, buy("a")));
     chain.fails(ALICE, buy(""), "contract_not_till");
+
     // The caller's own rights do not pass to the contract.
     chain.ok(TEA, buy(""));
     chain.fails(TEA, buy(""), "contract_not_till");
+
     chain.ok(
         TEA,
         Membership::Delegate {
@@ -114,6 +118,7 @@ fn a_contract_awards_only_as_staff_and_within_its_limit() {
     chain.fails(BOB, buy(""), "contract_disabled");
     chain.ok(COUNCIL, switch(true));
     chain.ok(BOB, buy(""));
+
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     chain.fails(BOB, buy(""), "contract_disabled");
 
@@ -133,6 +138,7 @@ fn a_contract_awards_only_as_staff_and_within_its_limit() {
         [TEA, ALICE, BOB, NOODLE].map(may_prove),
         [true, true, false, false]
     );
+
     let listed = |who| {
         chain
             .ask::<Vec<Value>>(
@@ -169,11 +175,13 @@ fn a_misbehaving_contract_fails_only_its_own_transaction() {
         );
         chain.fails(ALICE, send(call, 200_000, ""), result);
     }
+
     assert_eq!(chain.has(ALICE, POINT), FUNDS);
     assert_eq!(
         ["spun", "size"].map(|key| chain.trial(ALICE, &call(2, "peek", &[key], 0)).output),
         ["", ""]
     );
+
     chain.fails(TEA, deploy(&code!("misbehave")[..200], &[]), "invalid_code");
     chain.fails(TILL, deploy(&[], &[]), "not_member");
 }
@@ -182,14 +190,17 @@ fn a_misbehaving_contract_fails_only_its_own_transaction() {
 fn a_call_pays_for_its_limit_and_its_trial_has_the_exact_work() {
     let mut chain = Chain::with_contracts();
     chain.ok(GATEWAY, attest(CAROL, 1, "first"));
+
     let stamps = call(1, "stamps", &[], 0);
     let work = chain.trial(CAROL, &stamps).work;
     chain.fails(CAROL, send(stamps.clone(), work - 1, ""), "over_limit");
     chain.ok(CAROL, send(stamps.clone(), work, ""));
+
     let before = chain.allowance(CAROL);
     let dear = send(stamps, MAX_LIMIT, "repeated");
     (0..4).for_each(|_| chain.ok(CAROL, dear.clone()));
     assert_eq!((before, before - chain.allowance(CAROL)), (253, 4 * 61 + 1));
+
     let unpayable = chain.by(CAROL, dear.clone());
     let admission = wmall_ledger::would_skip(
         &Modules,
@@ -213,13 +224,16 @@ fn an_approved_script_counts_damped_weights_and_its_failure_returns_the_deposit(
         }
         .body()
     };
+
     chain.fails(COUNCIL, approve(2, true), "not_script");
     chain.ok(COUNCIL, approve(1, true));
     chain.ok(COUNCIL, Gov::HandOver.body());
-    // TEA has most of the WMALL, but 50 of a weight of 110.
+
+    // `TEA` has most of the locked WMALL, but only 50 of the total voting weight of 110.
     [(TEA, 2500), (NOODLE, 1225), (BROKER, 625)]
         .into_iter()
         .for_each(|(who, whole)| chain.ok(who, lock(whole)));
+
     let poll = |electorate| {
         let motion = Motion {
             electorate,
@@ -239,10 +253,12 @@ fn an_approved_script_counts_damped_weights_and_its_failure_returns_the_deposit(
         }
         .body()
     };
+
     chain.fails(TEA, poll(Electorate::Seats), "out_of_bounds");
     (0..3).for_each(|_| chain.ok(TEA, poll(Electorate::Weight)));
     chain.fails(TEA, vote(1, true), "wrong_ballot");
     chain.fails(TEA, cast(1, "4"), "contract_rejected");
+
     for (who, proposal, ballot) in [
         (TEA, 1, "3"),
         (TEA, 1, "2"),
@@ -252,6 +268,7 @@ fn an_approved_script_counts_damped_weights_and_its_failure_returns_the_deposit(
     ] {
         chain.ok(who, cast(proposal, ballot));
     }
+
     chain.pass(10 * DAY);
     let polls: Vec<(u64, gov::Poll)> = chain.ask("gov", json!({ "polls": { "from": 1 } }));
     let results = polls
@@ -290,6 +307,7 @@ fn ranked_choice_counts_the_most_ballots_within_its_limit() {
         .body(),
     );
     chain.ok(COUNCIL, Gov::HandOver.body());
+
     let options = Vec::from_iter((1..=9).map(|number| number.to_string()));
     let motion = Motion::new("title", "", Vec::new()).unwrap();
     chain.ok(
@@ -301,6 +319,7 @@ fn ranked_choice_counts_the_most_ballots_within_its_limit() {
         }
         .body(),
     );
+
     let ballots = wmall_ledger::Table::<Position, (u64, String)>::new(16, "poll-ballots");
     for place in 0..1000 {
         let ballot = [&options[place % 9..], &options[..place % 9]]
@@ -321,6 +340,7 @@ fn ranked_choice_counts_the_most_ballots_within_its_limit() {
     chain
         .state
         .insert(gov::POLLS.key(&Position(1)), encode(&poll));
+
     chain.pass(8 * DAY);
     assert_eq!(
         Reader(&chain.state)

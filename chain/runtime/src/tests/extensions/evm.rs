@@ -67,11 +67,13 @@ fn burnt(number: u64, units: u64) -> Attestation {
 }
 
 impl Chain {
+    /// Returns a chain whose bridge has a committee of three honest signers and `LIAR`.
     pub(crate) fn bridged() -> Self {
         let mut chain = Self::listed(&[TEA]).upgraded().with("ledger.restricted", 1);
         let first = mandate(1, &[50, 51, 52, LIAR]);
         chain.ok(COUNCIL, appoint(first.clone()));
         chain.fails(TEA, send(5), "no_evm_bridge");
+
         chain.attest(
             &HONEST,
             &[Installed {
@@ -92,6 +94,7 @@ impl Chain {
         Reader(&self.state).get(&BRIDGE, &()).unwrap().unwrap()
     }
 
+    /// Has `TEA` send WMALL to the EVM chain. Returns the transfer, or `None` if it was rejected.
     pub(crate) fn sent(&mut self, units: u64) -> Option<Outbound> {
         let from = self.bridge().transfers;
         self.code(TEA, send(units));
@@ -106,6 +109,7 @@ fn a_refund_needs_a_quorum_and_a_block_past_the_deadline() {
     let mut chain = Chain::bridged();
     let before = chain.has(TEA, WMALL);
     let Outbound { id, deadline_s, .. } = chain.sent(90).unwrap();
+
     [1, 11]
         .into_iter()
         .for_each(|units| chain.fails(TEA, send(units), "evm_limit"));
@@ -114,6 +118,7 @@ fn a_refund_needs_a_quorum_and_a_block_past_the_deadline() {
         Evm::Attest(vec![expired(id, u64::MAX)]).body(),
         "not_evm_signer",
     );
+
     chain.pass(2 * HOUR);
     chain.attest(
         &HONEST,
@@ -127,12 +132,14 @@ fn a_refund_needs_a_quorum_and_a_block_past_the_deadline() {
     );
     chain.attest(&[LIAR, LIAR, 50], &[expired(id, deadline_s + 1)]);
     assert_eq!(chain.has(TEA, WMALL), before - 90);
+
     chain.ok(50, Evm::Report { is_healthy: true }.body());
     assert_eq!(
         problems(Reader(&chain.state), chain.time()).unwrap().len(),
         4,
         "one transfer and three signers"
     );
+
     chain.attest(&[51, 52, 50, LIAR], &[expired(id, deadline_s + 9)]);
     assert_eq!(chain.has(TEA, WMALL), before);
     chain.ok(TEA, send(LIMIT));
@@ -144,6 +151,7 @@ fn burns_are_released_once_within_the_daily_limit_and_an_odd_one_blocks_no_other
     let first = chain.sent(LIMIT).unwrap().id;
     chain.pass(DAY);
     let second = chain.sent(LIMIT).unwrap().id;
+
     let all = [
         Burnt {
             number: 0,
@@ -160,6 +168,7 @@ fn burns_are_released_once_within_the_daily_limit_and_an_odd_one_blocks_no_other
         0,
         "open transfers can still be refunded"
     );
+
     chain.attest(
         &HONEST,
         &[Minted { transfer: first }, Minted { transfer: second }],
@@ -168,15 +177,18 @@ fn burns_are_released_once_within_the_daily_limit_and_an_odd_one_blocks_no_other
         (chain.has(CAROL, WMALL), chain.allowance(CAROL)),
         (LIMIT, 256)
     );
+
     chain.pass(DAY);
     chain.attest(&HONEST, &all);
     assert_eq!(
         (chain.has(CAROL, WMALL), chain.bridge().next_burn),
         (130, 3)
     );
+
     chain.pass(DAY);
     chain.attest(&HONEST, &[burnt(3, 80)]);
     assert_eq!(chain.has(CAROL, WMALL), 200);
+
     chain.ok(TEA, Evm::Cover { units: 10 }.body());
     assert_eq!(chain.has(CAROL, WMALL), 210);
 }
@@ -190,14 +202,17 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
             signature: vec![0; 65],
         }]
     };
+
     chain.fails(TEA, Evm::Pause.body(), "not_evm_signer");
     (0..2).for_each(|_| chain.ok(LIAR, Evm::Pause.body()));
     chain.attest(&HONEST, &resume(1));
     chain.attest(&HONEST[..2], &resume(2));
     chain.fails(TEA, send(5), "evm_paused");
+
     for weak in [&[][..], &HONEST, &[50, 51, 52, 52], &[0, 50, 51, 52]] {
         chain.fails(COUNCIL, appoint(mandate(2, weak)), "weak_committee");
     }
+
     let next = mandate(2, &[50, 51, 52, 54]);
     chain.ok(COUNCIL, appoint(next.clone()));
     chain.attest(
@@ -217,6 +232,7 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
         appoint(mandate(2, &[50, 51, 52, 55])),
         "out_of_bounds",
     );
+
     chain.attest(
         &[50, 51, 54],
         &[Installed {
@@ -225,6 +241,7 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
         }],
     );
     chain.fails(LIAR, Evm::Pause.body(), "not_evm_signer");
+
     chain.ok(COUNCIL, Evm::Halt { is_halted: true }.body());
     chain.attest(&[50, 51, 54], &resume(2));
     chain.fails(TEA, send(5), "evm_paused");
@@ -240,6 +257,7 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
     chain.fails(TEA, vault.clone(), "wrong_role");
     chain.ok(GATEWAY, vault.clone());
     chain.fails(GATEWAY, vault, "has_vault");
+
     chain.succeed(20..24);
     assert_eq!(chain.bridge().state(), "halted");
 }
@@ -247,13 +265,15 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
-    /// The model is the token. Honest signers attest its state at random times, and one signer attests the opposite.
+    /// The test models the token contract. Honest signers attest its state at random times, and one
+    /// signer attests the opposite.
     #[test]
     fn supply_never_exceeds_the_locked_wmall(steps in prop::collection::vec((0..7, 2..40u64), 60)) {
         let mut chain = Chain::bridged();
         let mut transfers = Vec::<(Outbound, bool)>::new();
         let mut burns = Vec::new();
         let mut supply = 0;
+
         let settle = [(6, 500), (4, 0), (4, 1), (4, 2)].repeat(8);
         for (kind, number) in steps.into_iter().chain(settle) {
             let now_s = chain.time() / 1000;
@@ -280,6 +300,7 @@ proptest! {
             }
             prop_assert!(supply <= chain.held(&pot(25, "locked"), WMALL));
         }
+
         prop_assert_eq!((chain.held(&pot(25, "locked"), WMALL), chain.has(CAROL, WMALL)), (supply, burns.iter().sum()));
     }
 }

@@ -13,6 +13,7 @@ fn an_award_can_be_spent_and_passed_on_without_a_permit() {
     let mut chain = Chain::consortium().with("ledger.restricted", 1);
     chain.ok(TEA, award(TEA, "sale", wallet(CAROL), 500));
     let mut chain = chain.upgraded();
+
     chain.fails(DAVE, sell(TEA, 1), "NotPermitted");
     for body in [
         redeem(10, "lunch"),
@@ -23,10 +24,13 @@ fn an_award_can_be_spent_and_passed_on_without_a_permit() {
     }
     chain.ok(DAVE, convert(TEA, 50));
     assert!(chain.allowance(CAROL) + chain.allowance(DAVE) < 256);
+
     chain.ok(TEA, award(TEA, "second", wallet(CAROL), 1));
     assert_eq!(chain.allowance(CAROL), 256);
+
     chain.ok(TEA, offer(TEA, 1, 43));
     chain.ok(43, accept(TEA));
+
     chain.fails(
         CAROL,
         Act::Create {
@@ -43,6 +47,7 @@ fn new_accounts_add_no_allowance() {
     for is_scheduled in [false, true] {
         let mut chain = restricted();
         chain.ok(TEA, award(TEA, "sale", wallet(CAROL), 1));
+
         let hops = (CAROL..200).take_while(|who| {
             let to = account(who + 1);
             let later = Act::Schedule {
@@ -74,11 +79,14 @@ fn cashing_out_needs_no_allowance_and_sponsors_have_a_quota() {
         .with("ledger.allowance", 0)
         .with("members.sponsor_quota", 30);
     chain.ok(TEA, award(TEA, "sale", wallet(CAROL), 500));
+
     chain.ok(CAROL, sell(TEA, 100));
     chain.ok(CAROL, withdraw(1000, "out"));
     chain.fails(CAROL, give(account(DAVE), asset(TEA), 1), "no_allowance");
+
     (2..MAX_EXEMPTIONS).for_each(|number| chain.ok(CAROL, redeem(1, &number.to_string())));
     chain.fails(CAROL, redeem(1, "more"), "no_allowance");
+
     let sponsor = |who| {
         Membership::Sponsor {
             account: account(who),
@@ -102,6 +110,7 @@ fn work_costs_allowance_and_fees_also_if_the_transaction_fails() {
         }
         .body()
     };
+
     let mut chain = restricted().with("ledger.allowance", 8);
     chain.ok(
         COUNCIL,
@@ -111,9 +120,11 @@ fn work_costs_allowance_and_fees_also_if_the_transaction_fails() {
         }
         .body(),
     );
+
     chain.fails(ALICE, many(POINT, u64::MAX), "insufficient_balance");
     chain.ok(ALICE, many(POINT, 1));
     chain.fails(ALICE, many(POINT, 1), "no_allowance");
+
     let mut chain = Chain::consortium().upgraded().with("fees.base", 2);
     for (last, max_fee, expected) in [(1, 9, (0, 8)), (u64::MAX, 9, (20, 8)), (1, 5, (1, 4))] {
         let unsigned = Unsigned {
@@ -127,6 +138,7 @@ fn work_costs_allowance_and_fees_also_if_the_transaction_fails() {
 #[test]
 fn a_bridge_is_exempt_only_towards_the_senders_own_address() {
     use crate::channels::{Act as Bridge, Side::Lock};
+
     let mut chain = restricted().with("ledger.allowance", 0);
     let peer = [1; 32];
     chain.ok(
@@ -140,6 +152,7 @@ fn a_bridge_is_exempt_only_towards_the_senders_own_address() {
         .body(),
     );
     chain.ok(GATEWAY, attest(CAROL, 9000, "in"));
+
     let send = |to| {
         Bridge::Send {
             peer,

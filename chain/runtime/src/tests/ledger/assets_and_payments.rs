@@ -20,6 +20,7 @@ pub(crate) const FEES: FeeRule = FeeRule {
 };
 const TEA: AssetId = AssetId(1);
 
+/// Returns the genesis of a chain that starts at protocol 2.
 pub(crate) fn second(fees: FeeRule) -> Genesis {
     Genesis {
         version: Genesis::version_for(2),
@@ -144,6 +145,8 @@ impl Chain {
         self.one(self.decision(act)).unwrap().0
     }
 
+    /// Builds the decision to upgrade to `protocol`, with signed support from the validators in
+    /// `announcing`.
     pub(crate) fn upgrade(&self, protocol: u16, announcing: &[u8]) -> Decision {
         let sign = |who: &u8| {
             Support::sign(
@@ -174,7 +177,8 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
         unreachable!()
     };
     support[3].newest = 3;
-    // These have the results that the release without them gives.
+
+    // These decisions fail as `Malformed`, as they do in a release that cannot decode them.
     let forged = Decision::Upgrade {
         protocol: 2,
         support,
@@ -187,12 +191,14 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
     ] {
         assert_eq!(chain.decide(&early), Code::Malformed as u16);
     }
+
     let upgrade = chain.upgrade(2, &[20, 21, 22, 23]);
     assert_eq!(chain.send(1, upgrade.body()), Code::Malformed as u16);
     assert_eq!(
         (chain.decide(&upgrade), chain.protocol()),
         (0, (1, Some(2)))
     );
+
     assert_eq!(chain.send(1, pay(2, 5, "a")), Code::UnknownModule as u16);
     assert!(
         crate::check(&pay(2, 5, "a"), 1)
@@ -221,12 +227,15 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
     );
     assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22])), 400);
     assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22, 23])), 0);
-    // This release follows the decision for a version that it does not know, and then stops.
+
+    // This release accepts an upgrade to a protocol that it does not know, and stops once that
+    // protocol starts.
     let unknown = NEWEST_PROTOCOL + 1;
     for protocol in 4..=unknown {
         chain.epoch.0 += 1;
         assert_eq!(chain.decide(&chain.upgrade(protocol, &[20, 21, 22, 23])), 0);
     }
+
     let sequence = Sequence(chain.sequence + 1);
     let none = Digest([0; 32]);
     let block = Block {
@@ -242,6 +251,7 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
         why.contains(&format!("protocol {unknown}")) && why.contains("newer release"),
         "{why}"
     );
+
     let older = Genesis {
         version: 1,
         ..genesis(FeeRule::FREE)
@@ -256,6 +266,7 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
 fn a_reference_counts_once_per_sender() {
     let mut chain = Chain::of(&second(FeeRule::FREE));
     assert_eq!(chain.send(1, pay(2, 5000, "a")), Code::TooLittle as u16);
+
     let [first, retry] = [0, 1].map(|ahead| chain.next(account(1), ahead, &[1], pay(2, 5, "a")));
     let id = first.unsigned.id();
     let Outcome::Done(repeated) = chain.run(vec![first, retry]).outcomes.remove(1) else {
@@ -268,6 +279,7 @@ fn a_reference_counts_once_per_sender() {
         ),
         (0, id)
     );
+
     assert_eq!(
         (
             chain.send(1, pay(2, 6, "a")),
@@ -281,6 +293,7 @@ fn a_reference_counts_once_per_sender() {
         Code::OutOfBounds as u16
     );
     assert_eq!([1, 2].map(|who| chain.balance(&account(who))), [995, 1010]);
+
     let query = json!({ "reference": { "sender": account(1).address(), "reference": "a" } });
     assert_eq!(
         crate::query("payments", query, &chain.state).unwrap()["transaction"],
@@ -298,6 +311,7 @@ fn a_hold_is_captured_voided_or_expires_once() {
         chain.send(1, hold(2, 1, 31 * 86_400_000)),
         Code::OutOfBounds as u16
     );
+
     let capture = |hold, units| Pay::Capture { hold, units }.body();
     let unknown = Fault::UnknownHold as u16;
     for (who, body, code) in [
@@ -314,6 +328,7 @@ fn a_hold_is_captured_voided_or_expires_once() {
         [account(1), account(2), held()].map(|id| chain.balance(&id)),
         [870, 1030, 100]
     );
+
     assert_eq!(chain.run(vec![]).wake_at, Some(Time(NOW + 12)));
     let done = chain.run(vec![chain.next(account(2), 0, &[2], capture(3, 1))]);
     let [Outcome::Done(late), Outcome::Done(expiry)] = &done.outcomes[..] else {
@@ -367,6 +382,7 @@ fn the_terms_of_an_asset_bind_every_module() {
     }
     .body();
     let frozen = Fault::Frozen as u16;
+
     let steps = [
         (1, create("TEA", Some(10), true), 0),
         (2, create("TEA", None, false), Fault::SymbolTaken as u16),
@@ -416,6 +432,7 @@ fn the_terms_of_an_asset_bind_every_module() {
     for (number, (who, body, code)) in steps.into_iter().enumerate() {
         assert_eq!(chain.send(who, body), code, "step {number}");
     }
+
     let found = crate::query("issuers", json!({ "symbol": "TEA" }), &chain.state).unwrap();
     assert_eq!(
         (&found["supply"], &found["cap"], &found["issuer"]),
@@ -430,6 +447,7 @@ fn no_account_lies_in_the_range_of_a_table() {
         wmall_ledger::asset_key(POINTS),
         Table::<(), u8>::new(99, "future").key(&()),
     ];
+
     for to in tables.map(AccountId) {
         for act in [
             Act::Transfer {
@@ -470,12 +488,14 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
         );
         assert_eq!(chain.one(transaction), Err(Skipped::NotPermitted));
     };
+
     assert_eq!(
         chain.send(1, transfer(10, 9)),
         0,
         "the holders of the genesis have permits"
     );
     assert_skipped(&mut chain, transfer(1, 1));
+
     let sponsored = Unsigned {
         fee_payer: Some(account(1)),
         ..chain.act(10, 0, transfer(1, 1))
@@ -490,6 +510,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
     );
     assert_skipped(&mut chain, record.clone());
     assert_skipped(&mut chain, create("TEA", None, false));
+
     for permitted in [true, false] {
         assert_eq!(
             chain.decide(&Decision::Permit {
@@ -505,6 +526,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
             permitted
         );
     }
+
     let set = |name: &str, value| Decision::ModuleParameters(vec![(name.into(), value)]);
     assert_eq!(
         [
@@ -516,6 +538,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
         [18, 18, 0]
     );
     assert_skipped(&mut chain, record.clone());
+
     chain.epoch = Epoch(1);
     assert_eq!(chain.send(10, record.clone()), 0);
 
@@ -524,6 +547,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
         (chain.send(1, transfer(10, 9)), chain.send(10, record)),
         (0, 0)
     );
+
     let spend = |units| Decision::SpendFees {
         asset: POINTS,
         to: account(11),
@@ -563,6 +587,7 @@ fn invalid_sections_are_rejected_with_their_place() {
             .to_string();
         assert!(error.contains(reason), "{error}");
     }
+
     assert!(
         crate::launch(
             &genesis(FEES),
@@ -573,6 +598,8 @@ fn invalid_sections_are_rejected_with_their_place() {
     );
 }
 
+/// Rebuilds an account's statement from `history`, and verifies it against the account's current
+/// holding.
 fn statement(
     chain: &Chain,
     of: AccountId,
@@ -596,6 +623,7 @@ fn statement(
                 .ledger_events()
                 .any(|event| event.accounts().contains(&of))
     };
+
     let mut statement = Statement::new(of, POINTS, holding(&genesis(FEES).state().unwrap()));
     statement.add_all(history.iter().filter(is_indexed).cloned().collect())?;
     statement.finish(Time(chain.now + chain.sequence), &holding(&chain.state))
@@ -612,11 +640,13 @@ proptest! {
     ) {
         let mut chain = Chain::of(&if upgraded_at == 0 { second(FEES) } else { genesis(FEES) });
         let mut history = Vec::new();
+
         for (number, block) in (1..).zip(acts.chunks(5)) {
             if number == upgraded_at {
                 prop_assert_eq!(chain.decide(&chain.upgrade(2, &[20, 21, 22, 23])), 0);
                 chain.epoch = Epoch(1);
             }
+
             let time = Time(chain.now + chain.sequence + 1);
             let transactions = Vec::from_iter(block.iter().enumerate().map(|(at, (from, act))| {
                 let ahead = block[..at].iter().filter(|(earlier, _)| earlier == from).count() as u64;
@@ -630,10 +660,12 @@ proptest! {
                 }
             }
         }
+
         let pots = [fee_pot(), held(), pot(1, "scheduled")].into_iter().filter(|_| upgraded_at == 0);
         for id in (0..3).map(account).chain(pots) {
             prop_assert!(statement(&chain, id, &history).is_ok(), "{id}");
         }
+
         // A transfer that was scheduled under protocol 1 can also be derived without its receipt.
         let omitted = history.iter().rposition(|served| served.transaction.is_some() || upgraded_at == 0);
         let omitted = history.remove(omitted.unwrap());

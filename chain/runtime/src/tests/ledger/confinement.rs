@@ -41,6 +41,7 @@ fn codes(chain: &mut Chain, module: u16, action: Action) -> Vec<u16> {
             payload: vec![],
         },
     );
+
     let code = |outcome| {
         if let Outcome::Done(receipt) = outcome {
             receipt.code
@@ -86,10 +87,12 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
             "action {number}"
         );
     }
+
     let allowed: Action = |context| {
         let pot = context.pot("own");
         context.transfer((&account(2), &pot), POINTS, 1).unwrap();
         take(context, pot);
+
         let terms = HoldTerms {
             payer: account(1),
             payee: account(4),
@@ -98,6 +101,7 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
             until_ms: NOW + 900,
         };
         assert_eq!(context.place_hold(terms), Ok(1));
+
         [3, 1, 2]
             .iter()
             .for_each(|at| context.put(&OWN, &Position(*at), &0));
@@ -106,10 +110,12 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
             context.scan(&OWN, 0..=9, 5),
             [(Position(1), 0), (Position(3), 0)]
         );
+
         let cancelled = context.schedule_cancellable(context.time, vec![]);
         assert!(context.cancel(cancelled) && !context.cancel(cancelled));
     };
     assert_eq!(codes(&mut chain, 99, allowed), [0]);
+
     assert_eq!(
         codes(&mut chain, 98, |context| assert_eq!(
             context.capture(1, 7),
@@ -117,11 +123,13 @@ fn module_cannot_write_foreign_tables_or_debit_non_signers() {
         )),
         [0]
     );
+
     assert_eq!(
         codes(&mut chain, 99, |context| context
             .schedule(context.time, vec![])),
         [0]
     );
+
     // A scheduled action has no signers, and leaves a receipt.
     assert_eq!(
         codes(&mut chain, 99, |context| take(context, account(1))),
@@ -148,10 +156,12 @@ fn work_is_limited_per_transaction_and_per_block() {
             },
         )
     };
+
     let fitting = (BLOCK_WORK / TRANSACTION_WORK) as usize;
     let mut transactions: Vec<_> = (0..=fitting as u64).map(next).collect();
     transactions.push(chain.decision(&crate::council::Act::ModuleParameters(vec![])));
     let outcomes = chain.run_with(&Rogue(endless), transactions).outcomes;
+
     let is_cut_off = |outcome: &Outcome| matches!(outcome, Outcome::Done(r) if r.code == Fault::OutOfWork as u16);
     assert!(outcomes[..fitting].iter().all(is_cut_off));
     assert!(matches!(
@@ -159,7 +169,8 @@ fn work_is_limited_per_transaction_and_per_block() {
         [Outcome::Skipped(_, Skipped::BlockFull), Outcome::Done(_)]
     ));
     assert!(!chain.state.contains_key(&OWN.key(&Position(0))));
-    // The transaction itself costs 256.
+
+    // The transaction itself costs 256 units of work.
     assert_eq!(
         codes(&mut chain, 99, |context| _ =
             context.charge(TRANSACTION_WORK - 256)),

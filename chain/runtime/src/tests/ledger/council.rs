@@ -42,6 +42,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
         Outcome::Done(receipt) => Ok((receipt.code, change.is_some())),
         Outcome::Skipped(_, why) => Err(why),
     };
+
     let wanted = [20, 21, 22, 25];
     let other = ready(&chain, 1, 25);
     let joining = vec![ready(&chain, 0, 25)];
@@ -50,6 +51,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
         Err(Skipped::NotAllowed),
         "one of three is too few"
     );
+
     let mut spaced = ready(&chain, 0, 25);
     spaced = Ready::sign(
         &chain.id,
@@ -67,11 +69,13 @@ fn council_sets_the_validators_of_the_next_epoch() {
         let found = code(ask(&mut chain, membership(keys, joining), &[30, 32]));
         assert_eq!(found, Ok((expected as u16, false)), "{expected:?}");
     }
+
     let stranger = membership(&wanted, joining.clone());
     assert_eq!(
         chain.one(signed(chain.act(1, 0, stranger), &[1])),
         Ok((Code::NotCouncil as u16, 0))
     );
+
     let (outcome, change) = ask(&mut chain, membership(&wanted, joining.clone()), &[30, 32]);
     let asked = Sequence(chain.sequence);
     let change = change.unwrap();
@@ -80,10 +84,12 @@ fn council_sets_the_validators_of_the_next_epoch() {
         (change.asked(), change.keys()),
         (asked, &wanted.map(public)[..])
     );
+
     // Only one change is allowed per epoch, and every block reports it until the epoch ends.
     let again = ask(&mut chain, membership(&[20, 21, 22, 23], vec![]), &[30, 32]);
     assert_eq!(again.1.as_ref(), Some(&change));
     assert_eq!(code(again), Ok((Code::ChangeDue as u16, true)));
+
     // Parameters take effect with the next epoch, and the last ones set apply.
     let fees = |base| FeeRule {
         asset: POINTS,
@@ -99,6 +105,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
         asset: AssetId(9),
         ..fees(1)
     };
+
     for (parameters, expected) in [
         (with(fees(1)), 0),
         (with(nowhere), Code::OutOfBounds as u16),
@@ -138,6 +145,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
         chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[1])),
         Ok((0, 0))
     );
+
     // The checkpoint has the pending change and the root over all blocks.
     let done = chain.run(vec![]);
     let place = (state_root(&chain.state), chain.state.len() as u64);
@@ -150,9 +158,11 @@ fn council_sets_the_validators_of_the_next_epoch() {
         (checkpoint.block, checkpoint.validators.len()),
         (done.header.hash(), 4)
     );
+
     let mut history = Frontier::default();
     chain.blocks.iter().for_each(|block| history.push(block));
     assert_eq!(checkpoint.history, history.root());
+
     // In the next epoch no change is pending, and the new fees apply.
     chain.epoch = Epoch(1);
     assert_eq!(chain.run(vec![]).change, None);
@@ -160,6 +170,7 @@ fn council_sets_the_validators_of_the_next_epoch() {
         chain.one(signed(chain.act(1, 2, transfer(2, 5)), &[1])),
         Err(Skipped::CannotPay { fee: 2 })
     );
+
     // The council pays no fees, so it cannot be locked out. A readiness statement expires after `REMEMBERED`
     // epochs.
     for (epoch, expected) in [(REMEMBERED + 1, Code::NotReady as u16), (REMEMBERED, 0)] {
@@ -200,6 +211,7 @@ fn validator_system_transactions_are_free() {
         Outcome::Done(receipt) => Ok((receipt.code, receipt.events.len())),
         Outcome::Skipped(_, why) => Err(why),
     };
+
     let cast = |chain: &Chain, digest: u8, epoch: u64, who: u8| {
         let kind = VoteKind::Prepare;
         let view = View(1);
@@ -228,6 +240,7 @@ fn validator_system_transactions_are_free() {
             .encode(),
         )
     };
+
     let moved = Duty::Address("elsewhere:7500".into());
     assert_eq!(code(emit(&mut chain, 20, moved.clone())), Ok((0, 0)));
     assert_eq!(
@@ -235,6 +248,7 @@ fn validator_system_transactions_are_free() {
         Err(Skipped::CannotPay { fee: 1 }),
         "it is none"
     );
+
     // Evidence is recorded only once, and must be valid.
     let good = evidence(&chain, 2, 0);
     let harmless = evidence(&chain, 1, 0);
@@ -247,7 +261,9 @@ fn validator_system_transactions_are_free() {
             Ok((Code::BadEvidence as u16, 0))
         );
     }
-    // A validator that lost its vote log rejoins in the next epoch. A second one has to retry later.
+
+    // A validator that lost its vote log rejoins in the next epoch. A second such validator has to
+    // retry later.
     let (outcome, change) = emit(&mut chain, 23, Duty::Rejoin { nonce: Nonce(5) });
     assert_eq!(code((outcome, change.clone())), Ok((0, 0)));
     assert_eq!(
@@ -256,6 +272,7 @@ fn validator_system_transactions_are_free() {
     );
     let late = emit(&mut chain, 22, Duty::Rejoin { nonce: Nonce(6) });
     assert_eq!(code(late), Ok((Code::ChangeDue as u16, 0)));
+
     // Only `FREE_ACTS` transactions per day are free.
     for _ in 1..FREE_ACTS - 1 {
         assert_eq!(code(emit(&mut chain, 20, moved.clone())), Ok((0, 0)));
@@ -264,6 +281,7 @@ fn validator_system_transactions_are_free() {
         code(emit(&mut chain, 20, moved.clone())),
         Err(Skipped::CannotPay { fee: 1 })
     );
+
     // Rejoins are rate-limited, so that one validator cannot block other changes.
     chain.epoch = Epoch(1);
     let again = Duty::Rejoin { nonce: Nonce(8) };
@@ -271,9 +289,11 @@ fn validator_system_transactions_are_free() {
         code(emit(&mut chain, 23, again.clone())),
         Ok((Code::TooSoon as u16, 0))
     );
+
     chain.now += 86_400_000;
     assert_eq!(code(emit(&mut chain, 23, again)), Ok((0, 0)));
     assert_eq!(code(emit(&mut chain, 20, moved)), Ok((0, 0)));
+
     // Evidence is verified against the validator set of its epoch, for as long as that set is kept.
     for (epoch, expected) in [(7, 0), (8, Code::BadEvidence as u16)] {
         chain.epoch = Epoch(epoch);
@@ -283,6 +303,7 @@ fn validator_system_transactions_are_free() {
             "in epoch {epoch}"
         );
     }
+
     let seats: Vec<Seats> = chain
         .state
         .values()

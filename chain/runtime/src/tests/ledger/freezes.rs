@@ -41,6 +41,7 @@ fn timers_wait_for_the_end_of_their_own_freeze() {
         }
         .body()
     };
+
     let count = DUE_AT_ONCE as u64 + 10;
     let all = (0..count).map(|ahead| {
         signed(
@@ -98,6 +99,7 @@ fn upgrade_keeps_a_new_key_and_freezes_the_points() {
     let mut chain = chain.upgraded_to(5);
     chain.fails(ALICE, give(account(BOB), asset(TEA), 100), "suspended");
     chain.fails(NOODLE, give(account(BOB), POINT, 1), "Suspended");
+
     let reversal = record(
         TEA,
         "undo",
@@ -196,13 +198,14 @@ fn new_key_cancels_a_withdrawal_and_takes_back_a_budget() {
         .body(),
     );
 
-    // Only a frozen holder cancels, because the gateway may already be paying.
+    // Only a frozen holder may cancel a withdrawal, because the gateway may already be paying it.
     let cancel = Reserve::Cancel {
         gateway,
         withdrawal: 1,
     }
     .body();
     assert_ne!(chain.outcome(TEA, TEA, cancel.clone()), "ok");
+
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     chain.recover(TEA);
 
@@ -235,6 +238,7 @@ fn new_key_cancels_a_transfer_of_its_frozen_points() {
     let later = chain.by(TEA, later.body());
     let transaction = later.unsigned.id();
     chain.run(vec![later]);
+
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     chain.recover(TEA);
 
@@ -246,6 +250,7 @@ fn new_key_cancels_a_transfer_of_its_frozen_points() {
         ),
         "ok"
     );
+
     chain.resume(TEA);
     assert_eq!([TEA, BOB].map(|who| chain.has(who, asset(TEA))), [100, 0]);
 }
@@ -256,6 +261,7 @@ fn dispute_keeps_time_for_a_ruling_after_a_freeze() {
     chain.ok(NOODLE, order(purchase(&[("mug", 1)])));
     chain.fulfil(1);
     chain.ok(NOODLE, step(1, object()));
+
     chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
     chain.pass(20 * DAY);
     chain.resume(NOODLE);

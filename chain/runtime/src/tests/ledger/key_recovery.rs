@@ -1,4 +1,4 @@
-//! Lost and stolen keys, and mistakes.
+//! Recovery from lost or stolen keys, and corrections of mistakes.
 
 use crate::payments::Act as Payment;
 use crate::private::{self, READERS};
@@ -36,11 +36,13 @@ fn nothing_is_encrypted_to_a_replaced_key() {
         threshold: 1,
     }
     .body();
+
     for (who, body, expected) in [(TEA, rotate, Some(new)), (NOODLE, set_keys, None)] {
         chain.ok(who, private::Act::Register { key: old }.body());
         chain.ok(who, guardians(&[CAROL], 1));
         chain.ok(who, body);
         chain.fails(CAROL, recover(who, CAROL), "not_guardian");
+
         let shop = Reader(&chain.state)
             .get(&crate::mall::SHOPS, &account(who))
             .unwrap()
@@ -50,6 +52,7 @@ fn nothing_is_encrypted_to_a_replaced_key() {
             Reader(&chain.state).get(&READERS, &account(who)).unwrap(),
             expected
         );
+
         chain.fails(who, deposit(who, 1), "NotAllowed");
         assert_eq!(chain.outcome(who, NEW_KEY, deposit(who, 1)), "ok");
     }
@@ -63,6 +66,7 @@ fn guardians_replace_a_key_after_the_delay_unless_the_owner_objects() {
     chain.fails(COUNCIL, recover(ALICE, NEW_KEY), "not_member");
     chain.ok(COUNCIL, admit(ALICE, Role::Holder));
     chain.fails(COUNCIL, recover(ALICE, NEW_KEY), "out_of_bounds");
+
     let agreed = [
         (BOB, recover(ALICE, NEW_KEY)),
         (CAROL, recover(ALICE, NEW_KEY)),
@@ -113,6 +117,7 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
         }
         .body(),
     );
+
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     chain.ok(COUNCIL, recover(TEA, NEW_KEY));
     chain.fails(TEA, Recovery::Object.body(), "Suspended");
@@ -123,9 +128,11 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
     ] {
         chain.fails(who, body, "member_not_active");
     }
+
     chain.ok(ALICE, place(terms(Side::Buy, 100, 100)));
     [MINUTE, HOUR].into_iter().for_each(|ms| chain.pass(ms));
     assert_eq!([chain.has(CAROL, POINT), chain.has(ALICE, WMALL)], [0, 0]);
+
     chain.pass(3 * DAY);
     chain.fails(
         CAROL,
@@ -136,6 +143,7 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
         chain.outcome(TEA, NEW_KEY, Payment::Void { hold: 2 }.body()),
         "ok"
     );
+
     let undo = record(
         TEA,
         "undo",
@@ -154,6 +162,7 @@ fn an_upgrade_freezes_suspended_members_and_separates_the_right_to_set_rates() {
     chain.ok(NOODLE, hire(DAVE, Right::Till, 0));
     chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
     let mut chain = chain.upgraded();
+
     assert_eq!(
         Reader(&chain.state)
             .get(&wmall_ledger::PERMITS, &account(DAVE))
@@ -161,11 +170,13 @@ fn an_upgrade_freezes_suspended_members_and_separates_the_right_to_set_rates() {
         None
     );
     chain.fails(NOODLE, transfer(BOB, 1), "Suspended");
+
     chain.ok(COUNCIL, set_status(NOODLE, Status::Active));
     chain.ok(NOODLE, Membership::Leave.body());
     chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
     chain.ok(COUNCIL, set_status(NOODLE, Status::Revoked));
     chain.fails(NOODLE, transfer(BOB, 1), "Suspended");
+
     chain.fails(FINANCE, set_rate(TEA, PRICES[0], DAY), "no_right");
     chain.ok(TEA, hire(CAROL, Right::Rates, 0));
     chain.ok(CAROL, set_rate(TEA, PRICES[0], DAY));
@@ -190,6 +201,7 @@ fn a_new_member_secret_keeps_cards_sales_and_links() {
             units: Some(20),
         },
     );
+
     for body in [
         award(TEA, "sale", number(1), 100),
         offer(TEA, 1, CAROL),
@@ -204,10 +216,13 @@ fn a_new_member_secret_keeps_cards_sales_and_links() {
         [1, 2].map(|id| chain.card(TEA, number(id)).balance),
         [0, 80]
     );
+
     chain.fails(TEA, award(TEA, "sale", number(3), 100), "entry_conflict");
     chain.fails(TEA, rekey(2, 1), "out_of_bounds");
+
     chain.ok(CAROL, accept(TEA));
     assert_eq!(chain.has(CAROL, asset(TEA)), 80);
+
     chain.ok(
         TEA,
         record(
@@ -221,6 +236,7 @@ fn a_new_member_secret_keeps_cards_sales_and_links() {
     );
     chain.ok(TEA, offer(TEA, 3, DAVE));
     chain.ok(DAVE, accept(TEA));
+
     let totals = |chain: &Chain| {
         let at = crate::points::MemberTotals::position(asset(TEA));
         Reader(&chain.state)
@@ -244,16 +260,20 @@ fn an_attestation_is_corrected_and_a_revoked_gateways_money_moves() {
         }
         .body()
     };
+
     chain.ok(GATEWAY, attest(CAROL, 9000, "typo"));
     chain.fails(BOB, correct(0), "cannot_correct");
     (0..2).for_each(|_| chain.ok(GATEWAY, correct(900)));
+
     chain.pass(DAY);
     chain.fails(GATEWAY, correct(0), "cannot_correct");
     chain.ok(COUNCIL, correct(800));
     assert_eq!(chain.has(CAROL, POINT), 800);
+
     chain.ok(CAROL, give(account(BOB), POINT, 1));
     chain.fails(COUNCIL, correct(0), "already_spent");
     chain.ok(BOB, give(account(CAROL), POINT, 1));
+
     let moved = Reserve::Move {
         from: account(GATEWAY),
         to: account(DAVE),
@@ -265,6 +285,7 @@ fn an_attestation_is_corrected_and_a_revoked_gateways_money_moves() {
     [set_status(GATEWAY, Status::Revoked), moved]
         .into_iter()
         .for_each(|body| chain.ok(COUNCIL, body));
+
     chain.ok(
         ALICE,
         Reserve::Withdraw {
@@ -284,6 +305,7 @@ fn a_suspended_seat_sends_only_free_system_transactions() {
     let seat = SEATS[0];
     chain.ok(COUNCIL, admit(seat, Role::Holder));
     chain.ok(COUNCIL, set_status(seat, Status::Suspended));
+
     let duty = Body {
         module: 5,
         payload: Vec::new(),
@@ -303,6 +325,7 @@ fn a_thiefs_market_orders_stay_idle_under_the_new_key() {
         .for_each(|body| chain.ok(COUNCIL, body));
     chain.pass(MINUTE);
     assert_eq!(chain.outcome(TEA, NEW_KEY, transfer(BOB, 1)), "ok");
+
     chain.ok(ALICE, place(terms(Side::Buy, 100, 100)));
     chain.pass(MINUTE);
     assert_eq!(chain.has(ALICE, WMALL), 0);
@@ -314,6 +337,7 @@ fn the_order_of_a_suspended_buyer_cannot_be_shipped() {
     chain.ok(COUNCIL, admit(ALICE, Role::Holder));
     chain.ok(ALICE, order(purchase(&[("mug", 1)])));
     chain.ok(TEA, step(1, crate::mall::Step::Accept));
+
     chain.ok(COUNCIL, set_status(ALICE, Status::Suspended));
     chain.fails(TEA, step(1, ship()), "suspended");
     chain.pass(30 * DAY);
@@ -326,6 +350,7 @@ fn staff_have_no_permit_from_a_suspended_merchant() {
     for (merchant, staff) in [(TEA, CAROL), (TEA, DAVE), (NOODLE, DAVE)] {
         chain.ok(merchant, hire(staff, Right::Till, 0));
     }
+
     for status in [
         Status::Suspended,
         Status::Suspended,
@@ -362,6 +387,7 @@ fn the_council_corrects_an_attestation_whose_money_has_moved() {
         }
         .body(),
     );
+
     chain.ok(
         COUNCIL,
         Reserve::Correct {

@@ -21,6 +21,7 @@ pub(crate) fn certify(chain: &Chain, done: &Executed, by: &[u8]) -> CertifiedChe
     )
 }
 
+/// Certifies `checkpoint` with the keys in `by` as validators 0, 1 and so on.
 pub(crate) fn endorse(chain: &Chain, checkpoint: Checkpoint, by: &[u8]) -> CertifiedCheckpoint {
     let Checkpoint {
         epoch, sequence, ..
@@ -32,6 +33,7 @@ pub(crate) fn endorse(chain: &Chain, checkpoint: Checkpoint, by: &[u8]) -> Certi
         sequence,
         digest: checkpoint.digest(),
     };
+
     let cast =
         |(seat, who): (u16, &u8)| vote.sign(&chain.id, Seat(seat), &Ed25519Signer(key(*who)));
     let votes: Vec<_> = (0..).zip(by).map(cast).collect();
@@ -47,6 +49,7 @@ fn light_client_verifies_finality_from_the_genesis() {
     let mut chain = Chain::of(&genesis);
     let mut client = LightClient::new(&genesis).unwrap();
     let check = |client: &LightClient, found: &FinalReceipt| client.check_receipt(found, &Zip215);
+
     chain.run(vec![]);
     let sent = (0..5)
         .map(|nonce| signed(chain.act(1, nonce, transfer(2, nonce)), &[1]))
@@ -61,6 +64,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         })
         .collect();
     let hashes: Vec<Digest> = receipts.iter().map(Receipt::hash).collect();
+
     let last = chain.run(vec![]);
     let proof = |index: u32, checkpoint: CertifiedCheckpoint| FinalReceipt {
         receipt: receipts[index as usize].clone(),
@@ -70,6 +74,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         in_history: prove_inclusion(&chain.blocks, 2).unwrap(),
         checkpoint,
     };
+
     let first = proof(0, certify(&chain, &last, &[20, 21, 22, 23]));
     assert_eq!(
         (first.receipt.code, check(&client, &first)),
@@ -81,6 +86,7 @@ fn light_client_verifies_finality_from_the_genesis() {
             Ok(())
         );
     }
+
     // Tampering with any part is detected.
     let lie = |change: fn(&mut FinalReceipt)| {
         let mut found = first.clone();
@@ -98,11 +104,13 @@ fn light_client_verifies_finality_from_the_genesis() {
         lie(|found| found.checkpoint.checkpoint.epoch.0 = 1),
         NotProven::UnknownEpoch(Epoch(1))
     );
+
     let strangers = proof(0, certify(&chain, &last, &[5, 6, 7, 8]));
     assert!(matches!(
         check(&client, &strangers),
         Err(NotProven::Certificate(_))
     ));
+
     // The client learns the next epoch's validators from a checkpoint of this epoch.
     let ready = Ready::sign(
         &chain.id,
@@ -124,6 +132,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         &[30, 31],
     )]);
     let told = certify(&chain, &done, &[20, 21, 22, 23]);
+
     chain.epoch = Epoch(1);
     let done = chain.run(vec![]);
     let later = certify(&chain, &done, &[25, 20, 21, 22]);
@@ -131,8 +140,10 @@ fn light_client_verifies_finality_from_the_genesis() {
         client.check(&later, &Zip215),
         Err(NotProven::UnknownEpoch(Epoch(1)))
     );
+
     client.follow(&told, &Zip215).unwrap();
     assert_eq!(client.check(&later, &Zip215), Ok(()));
+
     // Stolen keys of the previous epoch cannot replace a validator set that is already known.
     let mut forged = told.checkpoint.clone();
     forged.next = forged
@@ -143,6 +154,7 @@ fn light_client_verifies_finality_from_the_genesis() {
         client.follow(&forged, &Zip215),
         Err(NotProven::OtherValidators(Epoch(1)))
     );
+
     // Once a further epoch is known, those keys are no longer trusted at all.
     let mut ends = later.checkpoint.clone();
     ends.next = Some((Sequence(50), [20, 21, 22, 23].map(public).to_vec()));
@@ -157,6 +169,7 @@ fn light_client_verifies_ordered_transactions() {
     let genesis = genesis(FeeRule::FREE);
     let chain = Chain::of(&genesis);
     let client = LightClient::new(&genesis).unwrap();
+
     let sent: Vec<Transaction> = (0..3)
         .map(|n| signed(chain.act(1, n, transfer(2, 5)), &[1]))
         .collect();
@@ -171,6 +184,7 @@ fn light_client_verifies_ordered_transactions() {
         time_ms: NOW,
         batches,
     };
+
     let certify = |kind| {
         let vote = Vote {
             epoch,
@@ -188,6 +202,7 @@ fn light_client_verifies_ordered_transactions() {
         };
         Certificate::gather(3, 4, vote, &[20, 21, 23].map(cast)).unwrap()
     };
+
     let block = Committed {
         proposal: proposal.clone(),
         certificate: certify(VoteKind::Commit),
@@ -197,10 +212,12 @@ fn light_client_verifies_ordered_transactions() {
         origin,
         payload,
     };
+
     let check = |found: &OrderedTransaction, sent: &Transaction| {
         client.check_ordered(&sent.unsigned.id(), found, &Zip215)
     };
     assert!(sent.iter().all(|sent| check(&good, sent) == Ok(())));
+
     let lie = |change: &dyn Fn(&mut OrderedTransaction)| {
         let mut found = good.clone();
         change(&mut found);

@@ -1,4 +1,4 @@
-//! Actions and elections on both sides of a change of the rules.
+//! Actions and elections before and after a rule change.
 
 use crate::contracts::Act as Contracts;
 use crate::gov::{Node, RANKING};
@@ -19,6 +19,7 @@ fn election_keeps_the_rules_of_its_start() {
         (public(24), &signer),
     );
     chain.ok(TEA, Gov::Stand(node).body());
+
     chain.ok(
         20,
         propose(
@@ -52,7 +53,8 @@ fn election_keeps_the_rules_of_its_start() {
     );
 }
 
-/// The ledger gives such an action no exemption, because the last release cannot decode it.
+/// An action from a later protocol gets no exemption from the ledger, because the previous release
+/// cannot decode it.
 #[test]
 fn later_action_is_unknown_under_an_earlier_protocol() {
     use wmall_ledger::Runtime;

@@ -22,10 +22,12 @@ fn only_its_sender_cancels_a_scheduled_transfer() {
     }
     .body();
     chain.run(vec![sent]);
+
     assert_eq!(
         [BOB, ALICE, ALICE].map(|who| chain.code(who, cancel.clone())),
         [100, 0, 100]
     );
+
     chain.pass(HOUR);
     assert_eq!([ALICE, CAROL].map(|who| chain.has(who, POINT)), [FUNDS, 0]);
 }
@@ -58,11 +60,13 @@ fn a_backlog_delays_neither_auctions_nor_transactions() {
             })
             .collect(),
     );
+
     chain.ok(TEA, place(terms(Side::Sell, 100, 100)));
     chain.ok(ALICE, place(terms(Side::Buy, 100, 100)));
     chain.now += MINUTE;
     chain.ok(ALICE, give(account(BOB), WMALL, 1));
     assert!((1..64).contains(&chain.has(CAROL, POINT)));
+
     chain.pass(1);
     assert_eq!(chain.has(CAROL, POINT), 600);
 }

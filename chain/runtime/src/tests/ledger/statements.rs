@@ -34,6 +34,7 @@ fn statement(
             statement.add(time, &transaction, receipt)?;
         }
     }
+
     statement.finish(Time(chain.now + chain.sequence), &holding(&chain.state, of))
 }
 
@@ -57,6 +58,7 @@ proptest! {
         let mut chain = Chain::new(FEES);
 let mut served = Vec::new();
         let mut nonces = BTreeMap::<u8, u64>::new();
+
         for block in acts.chunks(5) {
             let now = chain.now + chain.sequence + 1;
             let transactions: Vec<_> = block.iter().map(|&(from, to, units, kind)| {
@@ -73,6 +75,7 @@ let mut served = Vec::new();
                 let act = Unsigned { max_fee: 50, ..chain.act(from, *nonce - 1, body.body()) };
                 signed(act, &[from])
             }).collect();
+
             let done = chain.run(transactions.clone());
             for (transaction, outcome) in transactions.into_iter().zip(done.outcomes) {
                 if let Outcome::Done(Receipt { code, fee, .. }) = outcome {
@@ -80,11 +83,13 @@ let mut served = Vec::new();
                 }
             }
         }
+
         for who in (0..12).map(account) {
             let changes = statement(&chain, &who, served.clone()).unwrap();
             prop_assert!(changes.windows(2).all(|pair| pair[0].balance == pair[1].before));
             prop_assert_eq!(changes.last().map_or(chain.balance(&who), |c| c.balance), chain.balance(&who));
         }
+
         if !served.is_empty() {
             let at = spoilt.index(served.len());
             let payer = served[at].1.unsigned.sender;

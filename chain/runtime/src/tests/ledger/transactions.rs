@@ -16,6 +16,7 @@ fn each_failure_has_its_own_result_code() {
         (chain.balance(&account(1)), chain.balance(&account(2))),
         (995, 1005)
     );
+
     // A used nonce, a nonce gap, and an independent lane.
     assert_eq!(
         chain.one(signed(chain.act(1, 0, transfer(2, 5)), &[1])),
@@ -30,6 +31,7 @@ fn each_failure_has_its_own_result_code() {
         ..chain.act(1, 0, transfer(2, 5))
     };
     assert_eq!(chain.one(signed(aside, &[1])), done);
+
     // Expired, or expiring too far in the future.
     for until in [NOW, NOW + 86_400_000 + 100] {
         let late = Unsigned {
@@ -38,11 +40,13 @@ fn each_failure_has_its_own_result_code() {
         };
         assert_eq!(chain.one(signed(late, &[1])), Err(Skipped::Expired));
     }
+
     // An unauthorized signer.
     assert_eq!(
         chain.one(signed(chain.act(1, 1, transfer(2, 5)), &[2])),
         Err(Skipped::NotAllowed)
     );
+
     // Invalid bodies: each consumes a nonce and has no other effect.
     let to_many = |count| {
         Act::Transfer {
@@ -63,6 +67,7 @@ fn each_failure_has_its_own_result_code() {
         }
         .body()
     };
+
     let bad = [
         (transfer(2, 0), Code::OutOfBounds),
         (transfer(2, 5000), Code::TooLittle),
@@ -149,6 +154,7 @@ fn each_failure_has_its_own_result_code() {
             Code::Malformed,
         ),
     ];
+
     let before = chain.balance(&account(1));
     for (nonce, (body, expected)) in (1..).zip(bad) {
         assert_eq!(
@@ -158,6 +164,7 @@ fn each_failure_has_its_own_result_code() {
         );
     }
     assert_eq!(chain.balance(&account(1)), before);
+
     // A transfer to self leaves the balance unchanged. An issue that would overflow fails.
     assert_eq!(
         chain.one(signed(chain.act(3, 0, transfer(3, 10)), &[3])),
@@ -174,6 +181,7 @@ fn each_failure_has_its_own_result_code() {
         chain.one(signed(chain.act(0, 0, most), &[0])),
         code(Code::Overflow)
     );
+
     // The maximum numbers of outputs and keys are accepted.
     for (nonce, body) in (0..).zip([to_many(256), many_keys(16)]) {
         assert_eq!(chain.one(signed(chain.act(2, nonce, body), &[2])), done);
@@ -202,6 +210,7 @@ fn scheduled_transfer_executes_in_the_first_block_after_its_time() {
         max_fee: 10,
         ..unsigned
     };
+
     for (nonce, bad) in (0..).zip([
         later(0, at(&chain, 9)),
         later(5, at(&chain, 0)),
@@ -210,6 +219,7 @@ fn scheduled_transfer_executes_in_the_first_block_after_its_time() {
         let found = chain.one(signed(cheap(chain.act(1, nonce, bad)), &[1]));
         assert_eq!(found.unwrap().0, Code::OutOfBounds as u16);
     }
+
     // Schedule more actions than one block runs. The last one sent is due first.
     let count = DUE_AT_ONCE as u64 + 10;
     let due = at(&chain, 5);
@@ -228,6 +238,7 @@ fn scheduled_transfer_executes_in_the_first_block_after_its_time() {
         ),
         (1000, count)
     );
+
     while chain.now + chain.sequence + 1 < due {
         assert_eq!(chain.run(vec![]).wake_at, Some(Time(due)));
     }
@@ -263,6 +274,7 @@ fn estimated_fee_equals_charged_fee() {
         per_byte: 1,
         per_leaf: 20,
     });
+
     for (nonce, body) in (0..).zip([transfer(11, 5), transfer(11, 5), transfer(2, 5000)]) {
         let mut draft = signed(chain.act(1, nonce + 7, body.clone()), &[1]);
         draft.signatures[0].signature = [0; 64];
@@ -270,6 +282,7 @@ fn estimated_fee_equals_charged_fee() {
         let told = estimate(&Modules, &chain.state, &draft, place)
             .unwrap()
             .unwrap();
+
         let max_fee = told.fee;
         let sent = signed(
             Unsigned {
@@ -280,6 +293,7 @@ fn estimated_fee_equals_charged_fee() {
         );
         assert_eq!(chain.one(sent), Ok((told.code, told.fee)));
     }
+
     let poor = signed(chain.act(12, 0, transfer(1, 1)), &[12]);
     let place = (Sequence(chain.sequence + 1), Time(NOW + 50));
     let told = estimate(&Modules, &chain.state, &poor, place).unwrap();
@@ -293,6 +307,7 @@ fn multisig_account_enforces_its_threshold() {
     keys.sort_unstable();
     let shared = SetKeys { keys, threshold: 2 }.body();
     assert_eq!(chain.one(signed(chain.act(1, 0, shared), &[1])), Ok((0, 0)));
+
     for (by, expected) in [
         (&[1][..], Err(Skipped::NotAllowed)),
         (&[5], Err(Skipped::NotAllowed)),
@@ -319,6 +334,7 @@ fn fee_payer_is_charged_even_if_the_body_fails() {
         max_fee,
         ..unsigned
     };
+
     // The sender's first transaction also pays for adding its account to the state.
     assert_eq!(
         chain.one(signed(with(chain.act(1, 0, transfer(2, 5)), 109), &[1])),
@@ -332,9 +348,11 @@ fn fee_payer_is_charged_even_if_the_body_fails() {
         (chain.balance(&account(1)), chain.balance(&pot(0, "fees"))),
         (885, 110)
     );
+
     // A failed body pays only the minimum fee.
     let failed = chain.one(signed(with(chain.act(1, 1, transfer(2, 5000)), 500), &[1]));
     assert_eq!(failed, Ok((Code::TooLittle as u16, 10)));
+
     // A body that adds more keys than `max_fee` covers has no effect.
     let newcomer = transfer(11, 5);
     assert_eq!(
@@ -345,6 +363,7 @@ fn fee_payer_is_charged_even_if_the_body_fails() {
         chain.one(signed(with(chain.act(1, 3, newcomer), 200), &[1])),
         Ok((0, 110))
     );
+
     // A separate fee payer must sign too.
     let paid = Unsigned {
         fee_payer: Some(account(4)),
@@ -366,9 +385,11 @@ fn invalid_transactions_fail_stateless_checks() {
     let check =
         |transaction: &Transaction| Transaction::check(&encode(transaction), &chain.id, &Zip215);
     assert_eq!(check(&good), Ok(good.clone()));
+
     let mut twice = good.clone();
     twice.signatures[1] = twice.signatures[0];
     assert_eq!(check(&twice), Err(Rejected::Signers));
+
     // A relay cannot raise the fee by adding its own signature.
     let mut dearer = good.clone();
     let id = dearer.unsigned.id();
@@ -378,9 +399,11 @@ fn invalid_transactions_fail_stateless_checks() {
     });
     dearer.signatures.sort_by_key(|s| s.key);
     assert_eq!(check(&dearer), Err(Rejected::Signers));
+
     let mut forged = good.clone();
     forged.unsigned.nonce = 1;
     assert_eq!(check(&forged), Err(Rejected::Signature(0)));
+
     let foreign = Chain::new(FeeRule {
         asset: POINTS,
         base: 1,
@@ -391,11 +414,13 @@ fn invalid_transactions_fail_stateless_checks() {
         check(&signed(foreign.act(1, 0, transfer(2, 5)), &[1])),
         Err(Rejected::OtherChain)
     );
+
     let lane = Unsigned {
         lane: 16,
         ..chain.act(1, 0, transfer(2, 5))
     };
     assert_eq!(check(&signed(lane, &[1])), Err(Rejected::Lane(16)));
+
     let mut long = encode(&good);
     long.push(0);
     assert!(matches!(
@@ -433,6 +458,7 @@ fn account_proof_is_complete_and_bound_to_its_state() {
         };
         chain.one(signed(issue, &[1])).unwrap();
     }
+
     let pairs: Vec<_> = chain.state.clone().into_iter().collect();
     let root = state_root(&chain.state);
     let proof = prove(&pairs, &account(2));
@@ -441,6 +467,7 @@ fn account_proof_is_complete_and_bound_to_its_state() {
     assert_eq!(found, [(0, 1000), (1, 7), (2, 7), (3, 7), (4, 7), (5, 7)]);
     assert!(proof.verify(&root, &account(3)).is_err());
     assert!(proof.verify(&Digest([1; 32]), &account(2)).is_err());
+
     // Proofs of a single balance and of an absent one.
     for (asset, expected) in [(3, true), (9, false)] {
         let key = holding_key(&account(2), AssetId(asset));
@@ -451,6 +478,7 @@ fn account_proof_is_complete_and_bound_to_its_state() {
         );
         assert!(proof.verify(&Digest([1; 32]), &key).is_err());
     }
+
     // An id that shares only its first half with an account's id cannot act as that account.
     let mut alias = account(1);
     alias.0[31] ^= 1;
@@ -459,12 +487,14 @@ fn account_proof_is_complete_and_bound_to_its_state() {
         ..chain.act(1, 5, transfer(2, 1))
     };
     assert_eq!(chain.one(signed(as_alias, &[1])), Err(Skipped::NotAllowed));
+
     // An unknown account is proven to be empty.
     let nobody = AccountId([200; 32]);
     assert_eq!(
         prove(&pairs, &nobody).verify(&root, &nobody),
         Ok((None, vec![]))
     );
+
     // Flipping a bit in any byte invalidates the proof.
     let bytes = encode(&proof);
     for at in 0..bytes.len() {
@@ -506,6 +536,7 @@ proptest! {
         let mut nonces = BTreeMap::<u8, u64>::new();
         let mut pages = BTreeMap::new();
         root_by_pages(&mut pages, &chain.state.iter().map(|(key, value)| (*key, Some(value.clone()))).collect());
+
         for block in acts.chunks(7) {
             let mut transactions = Vec::new();
             for &(from, to, units, kind) in block {
@@ -526,10 +557,12 @@ proptest! {
                 transactions.push(signed(chain.act(from, *nonce, body), &[from]));
                 *nonce += 1;
             }
+
             let done = chain.run(transactions);
             prop_assert!(done.outcomes.iter().all(|o| matches!(o, Outcome::Done(_))));
             prop_assert_eq!(root_by_pages(&mut pages, &done.writes), state_root(&chain.state));
         }
+
         for (who, units) in model {
             let pairs = Vec::from_iter(chain.state.clone());
 let id = account(who);
@@ -539,7 +572,8 @@ let id = account(who);
     }
 }
 
-/// Otherwise a transaction could be admitted and then skipped, taking up block space without paying.
+/// If the fees differed, a transaction could be admitted and then skipped, taking up block space
+/// without paying.
 #[test]
 fn admission_and_execution_require_the_same_fee() {
     let mut chain = Chain::new(FeeRule {
@@ -553,6 +587,7 @@ fn admission_and_execution_require_the_same_fee() {
         ..chain.act(11, 0, transfer(2, 5))
     };
     let transaction = signed(unsigned, &[1, 11]);
+
     let expected =
         wmall_ledger::would_skip(&Modules, &chain.state, &transaction, Time(NOW)).unwrap();
     assert_eq!(expected, Some(Skipped::CannotPay { fee: 11 }));

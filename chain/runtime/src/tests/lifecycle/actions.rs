@@ -1,4 +1,4 @@
-//! Builds valid actions from the state. A frozen party's key keeps trying them.
+//! Builds valid actions from the current state. Frozen parties attempt these actions too.
 
 use wmall_ledger::HOLDS;
 
@@ -14,13 +14,16 @@ use crate::tests::fixtures::shops::{
     bid, object, open_shop, order, purchase, ruling, send_back, ship, step,
 };
 
+/// An action that the model is about to send.
 pub(super) struct Deed {
     pub(super) sender: u8,
     pub(super) body: Body,
-    /// The parties besides the sender of a duty. The duty must succeed unless one of them is frozen.
+    /// If set, the action is a duty: it must succeed unless its sender or one of these parties is
+    /// frozen.
     duty_among: Option<Vec<u8>>,
 }
 
+/// Returns an action that the ledger may reject.
 pub(super) fn by(sender: u8, body: Body) -> Option<Deed> {
     Some(Deed {
         sender,
@@ -29,6 +32,7 @@ pub(super) fn by(sender: u8, body: Body) -> Option<Deed> {
     })
 }
 
+/// Returns an action that must succeed unless `sender` or one of `others` is frozen.
 pub(super) fn duty(sender: u8, body: Body, others: &[AccountId]) -> Option<Deed> {
     Some(Deed {
         sender,
@@ -44,7 +48,8 @@ pub(super) fn party(id: &AccountId) -> u8 {
         .unwrap()
 }
 
-/// Builds an action, for the given party if the state leaves a choice.
+/// Builds an action, or returns `None` if the state allows none. The given party is used unless the
+/// state determines the parties.
 pub(super) type Build = fn(&mut World, u8) -> Option<Deed>;
 
 pub(super) const KINDS: &[(&str, Build)] = &[
@@ -325,13 +330,15 @@ impl World {
         )
     }
 
-    /// Returns the treasury, or else any account for which no key signs.
+    /// Returns the treasury. Under the run's last protocol, returns a random module account half of
+    /// the time instead.
     fn module_account(&mut self) -> AccountId {
         let all = Vec::from_iter(
             crate::modules::accounts::all()
                 .into_iter()
                 .map(|(id, _)| id),
         );
+
         let is_stray = self.below(2) == 0 && self.chain.version() == self.last_protocol;
         if is_stray {
             self.pick(&all).unwrap()
@@ -349,7 +356,8 @@ impl World {
         rate.at(self.chain.time()).price
     }
 
-    /// Returns a merchant, and half of the party's points of it.
+    /// Picks a merchant whose points the party holds. Returns the merchant and half of the party's
+    /// balance.
     fn points_of(&mut self, who: u8) -> Option<(u8, u64)> {
         let all = MERCHANTS.map(|merchant| (merchant, self.chain.has(who, asset(merchant)) / 2));
         self.pick(&Vec::from_iter(
@@ -394,6 +402,7 @@ impl World {
                 budget: 1000,
             }),
         };
+
         Credentials::Open {
             name: self.reference(),
             terms,
@@ -419,6 +428,7 @@ impl World {
                 .scan(&WITHDRAWALS, 0..=u128::MAX, usize::MAX)
                 .unwrap(),
         )?;
+
         let gateway = GATEWAYS
             .into_iter()
             .find(|who| u128::from(self.member(*who).id) == at.0 >> 96)?;
@@ -462,7 +472,8 @@ impl World {
         )
     }
 
-    /// Takes an action, most often of a kind that has rarely succeeded or that prepares such a kind.
+    /// Sends a random action. Prefers kinds that have rarely succeeded, and kinds that create the
+    /// state that other kinds need.
     pub(super) fn act(&mut self) {
         for _ in 0..20 {
             let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
@@ -492,6 +503,7 @@ impl World {
             let who = self.pick(&PARTIES).unwrap();
             let deed = build(self, who)
                 .filter(|deed| crate::check(&deed.body, self.chain.version()).is_ok());
+
             // Protocol 4 lets a new key pay during the freeze, by design.
             let is_trusted = |deed: &Deed| {
                 self.frozen

@@ -59,7 +59,8 @@ impl World {
         all.into_iter().map(|(_, transfer)| transfer).collect()
     }
 
-    /// Returns what a party has sent to the channel, which can claim it without asking this chain.
+    /// Returns the units that a party has in transit to the channel. The channel can claim them
+    /// without asking this chain.
     pub(super) fn units_sent_to_channel(&self, who: u8) -> u64 {
         let own = self
             .outbox()
@@ -138,7 +139,7 @@ impl World {
         self.chain.ask("evm", json!({ "open": { "from": 0 } }))
     }
 
-    /// Sends all votes of a quorum but the last, which it returns.
+    /// Sends all but one of a quorum's attestations, and returns the last attestation as a duty.
     fn by_quorum(&mut self, attestation: Attestation) -> Option<Deed> {
         let body = Evm::Attest(vec![attestation]).body();
         for signer in &HONEST[1..] {

@@ -1,4 +1,4 @@
-//! The cards of member numbers, which follow a merchant's changes of its member secret.
+//! Checks that cards keep their balances when a merchant replaces its member secret.
 
 use super::*;
 
@@ -16,13 +16,15 @@ impl World {
         })
     }
 
-    /// Awards points to two numbers, and moves their cards to a new secret. Later steps may reverse the awards.
+    /// Awards points to two member numbers, and moves their cards to a new secret. Later steps may
+    /// reverse the awards.
     pub(super) fn replace_secret(&mut self, who: u8) -> Option<()> {
         let has_key = self
             .frozen
             .get(&who)
             .is_none_or(|freeze| freeze.has_new_key);
         (MERCHANTS.contains(&who) && has_key).then_some(())?;
+
         let old = self.secrets.get(&who).copied().unwrap_or(0);
         let new = old + 1;
         let rekey = |moves| {

@@ -1,4 +1,4 @@
-//! What must hold after each block, when a member leaves, and at the end.
+//! The checks that run after each block, when a member leaves, and at the end of a run.
 
 use super::actions::{Build, party};
 use super::*;
@@ -7,11 +7,12 @@ use crate::bills::Act as Bills;
 use crate::mall::Act as Mall;
 use crate::reserve::GATEWAYS as GATEWAY_BOOKS;
 
-/// What frozen parties own, and what others hold of their points, by owner and asset.
+/// The funds of frozen parties, and every party's balance of a frozen merchant's points, by owner
+/// and asset.
 type Holdings = BTreeMap<(u8, AssetId), u64>;
 
 impl World {
-    /// Returns a party's balance, with all that the modules hold for it.
+    /// Returns a party's balance, including the funds that modules hold for it.
     fn wealth(&self, who: u8, asset: AssetId) -> u64 {
         let held = self.positions(who).into_iter().filter(|position| {
             position.asset == asset && !position.is_debt && !position.is_incoming
@@ -38,6 +39,8 @@ impl World {
         all
     }
 
+    /// Checks that the last block took nothing from the frozen holdings in `before`. Also checks
+    /// the modules' invariants in every eighth block.
     pub(super) fn check_block(&mut self, before: &Holdings, sent: Option<&Transaction>) {
         let action = sent.map_or("a timer".into(), |sent| {
             crate::describe(&sent.unsigned.body)
@@ -68,7 +71,7 @@ impl World {
         }
     }
 
-    /// Records an action that has succeeded, and checks that it was allowed to.
+    /// Records a successful action, and reports a violation if the ledger should have rejected it.
     pub(super) fn check_success(&mut self, sender: u8, body: &Body) {
         if let Some(Act::Transfer { outputs, .. }) = Act::of(body) {
             let to = outputs[0].0;
@@ -81,6 +84,7 @@ impl World {
                 );
             }
         }
+
         if let Some(Bills::Pay { bill, .. }) = Bills::of(body) {
             self.paid_bills.push(bill);
         }
@@ -89,6 +93,7 @@ impl World {
         {
             self.awards.push((sender, entries[0].reference.clone()));
         }
+
         // Only a price that was in force under the last protocol binds a merchant.
         if body.module == 11
             && MERCHANTS.contains(&sender)
@@ -111,6 +116,7 @@ impl World {
             .unwrap()
             .unwrap()
             .decimals;
+
         crate::exchange::Price::new(price, decimals, 10_000)
             .proceeds(units)
             .unwrap()
@@ -137,6 +143,7 @@ impl World {
             .filter(is_recent)
             .map(|(_, price, _)| *price)
             .fold(self.price(who), u64::max);
+
         let owed = self.value_of_points(who, price);
         if self.chain.deposit(who).open.closing < owed || price > self.price(who) && owed > 0 {
             self.violate(
@@ -144,10 +151,12 @@ impl World {
                 format!("{who} owes {owed} at {price}"),
             );
         }
+
         self.try_to_take_back(who);
     }
 
-    /// Has a merchant that has left try to keep what its customers need.
+    /// Has a departed merchant try to reverse its awards and withdraw its stake at its customers'
+    /// expense.
     pub(super) fn try_to_take_back(&mut self, who: u8) {
         for (_, sale) in self
             .awards
@@ -174,6 +183,7 @@ impl World {
             .into_iter()
             .flat_map(|position| position.action);
         let is_offered = offered.any(|action| action.body() == Mall::Unstake.body());
+
         match self.send(who, Mall::Unstake.body()).as_str() {
             "ok" if is_short => self.violate(Violation::LeaverTookStake, who),
             "ok" => {}
@@ -194,7 +204,8 @@ impl World {
             .into();
     }
 
-    /// The receipts since the chain's start must lead from each opening balance to the current one.
+    /// Checks that the receipts since the chain's start lead from each party's opening balance to
+    /// its current balance.
     pub(super) fn check_statements(&self) {
         for (who, opening) in &self.openings {
             let concerns = |receipt: &Receipt| {
@@ -219,6 +230,7 @@ impl World {
                     .collect(),
                 )
                 .unwrap();
+
             let closing = self
                 .state()
                 .holding(&account(*who), POINT)
@@ -283,7 +295,8 @@ impl World {
         }
     }
 
-    /// Winds the consortium down. Each party must get all that it owns as money.
+    /// Winds the consortium down, and checks that each party can withdraw everything it owns as
+    /// money.
     pub(super) fn cash_out(&mut self) {
         for who in MEMBERS {
             self.resume(who);
@@ -291,6 +304,7 @@ impl World {
         for who in MEMBERS {
             self.admit_again(who);
         }
+
         self.bring_money_back();
         for _ in 0..5 {
             self.close_positions();
@@ -301,6 +315,7 @@ impl World {
         for merchant in MERCHANTS {
             self.must(COUNCIL, set_status(merchant, Status::Revoked));
         }
+
         for _ in 0..8 {
             self.pass(31 * DAY);
             for merchant in MERCHANTS {
@@ -359,6 +374,7 @@ impl World {
                 );
             }
         }
+
         if self.chain.has(who, POINT) > 1 {
             self.violate(
                 Violation::CannotCashOut,

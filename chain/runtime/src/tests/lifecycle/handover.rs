@@ -31,7 +31,7 @@ impl World {
         }
     }
 
-    /// Nobody votes on this proposal, so its deposit is at stake.
+    /// Builds a proposal without measures. Nobody votes on it, so its deposit is at stake.
     pub(super) fn propose_text(&mut self, who: u8) -> Option<Deed> {
         (self.is_handed_over() && MEMBERS.contains(&who)).then_some(())?;
         by(who, propose(Electorate::Weight, Vec::new()))

@@ -1,11 +1,13 @@
-//! Changes of keys, membership and the chain itself, each as its guide describes it.
+//! Incidents: changes of keys, of membership and of the chain itself. Each follows the procedure in
+//! its guide.
 
 use super::actions::{hold, place_order};
 use super::*;
 use crate::mall::{OrderState, Step};
 use crate::recovery::Act as Recovery;
 
-/// Returns `None` if the incident cannot happen to this member now.
+/// Runs an incident for a member. Returns `None` if the incident is not possible in the current
+/// state.
 type Incident = fn(&mut World, u8) -> Option<()>;
 
 pub(super) const KINDS: &[(&str, Incident)] = &[
@@ -21,6 +23,7 @@ pub(super) const KINDS: &[(&str, Incident)] = &[
 ];
 
 impl World {
+    /// Runs a random incident, preferring kinds that have rarely succeeded.
     pub(super) fn incident(&mut self) {
         for _ in 0..20 {
             let drawn = [(); 2].map(|()| self.pick(KINDS).unwrap());
@@ -28,6 +31,7 @@ impl World {
                 .into_iter()
                 .min_by_key(|(kind, _)| self.successes.get(kind))
                 .unwrap();
+
             let who = self.pick(&MEMBERS).unwrap();
             if incident(self, who).is_some() {
                 self.reopen_shops();
@@ -36,7 +40,8 @@ impl World {
         }
     }
 
-    /// Upgrades with a frozen member. The earlier protocol may already have broken its promises.
+    /// Upgrades to the run's last protocol, possibly while a member is frozen. Discards the
+    /// violations found under earlier protocols.
     pub(super) fn upgrade(&mut self) {
         while self.chain.version() < self.last_protocol {
             self.must(
@@ -84,7 +89,8 @@ impl World {
         Some(())
     }
 
-    /// The member's record apart from a freeze, its staff, and their permits.
+    /// Returns the data that a freeze must not change: whether the member is revoked, its roles and
+    /// its staff's rights.
     fn membership(&self, who: u8) -> Value {
         let member = self.member(who);
         let staff: Vec<crate::members::Staff> = self
@@ -94,6 +100,7 @@ impl World {
         json!([member.status == Status::Revoked, member.roles, rights])
     }
 
+    /// Has a thief misuse the member's key, and then has the council suspend the member.
     fn steal(&mut self, who: u8) -> Option<()> {
         self.frozen.is_empty().then_some(())?;
 
@@ -117,6 +124,7 @@ impl World {
                 crate::tests::fixtures::shops::step(order.id, Step::Accept),
             );
         }
+
         if MERCHANTS.contains(&who) {
             let debt = self.chain.card(who, wallet(ACCOMPLICE)).debt;
             let body = self.award(who, ACCOMPLICE, 100_000);
@@ -142,7 +150,7 @@ impl World {
         Some(())
     }
 
-    /// Replaces the key of a frozen member, and undoes all that the thief has left open.
+    /// Replaces the key of a frozen member, and undoes the thief's pending actions.
     fn recover(&mut self, who: u8) -> Option<()> {
         self.frozen.get(&who).filter(|freeze| !freeze.has_new_key)?;
         let key = self.new_key();
@@ -190,6 +198,7 @@ impl World {
                 );
             }
         }
+
         if self
             .orders_in(&[OrderState::Placed, OrderState::Accepted])
             .iter()
@@ -197,6 +206,7 @@ impl World {
         {
             self.violate(Violation::TheftNotUndone, "an order");
         }
+
         Some(())
     }
 
@@ -207,6 +217,7 @@ impl World {
         let freeze = self.frozen.remove(&who)?;
 
         self.send(COUNCIL, set_status(who, Status::Active));
+
         let state = self.state();
         let staff: Vec<crate::members::Staff> = self
             .chain
@@ -217,6 +228,7 @@ impl World {
                 .unwrap()
                 .is_some()
         });
+
         if self.membership(who) != freeze.membership
             || !have_permits
             || self.chain.positions(who).is_frozen
@@ -231,6 +243,8 @@ impl World {
         Some(())
     }
 
+    /// Returns whether the member may leave or be revoked. The model allows one revoked member at a
+    /// time.
     fn may_lose(&self, who: u8) -> bool {
         self.is_active(who)
             && MEMBERS
@@ -261,6 +275,7 @@ impl World {
             self.pay_debts(who);
             (self.send(who, Membership::Leave.body()) == "ok").then_some(())?;
         }
+
         self.check_departure(who);
         Some(())
     }
@@ -280,7 +295,8 @@ impl World {
     }
 
     fn revoke(&mut self, who: u8) -> Option<()> {
-        // Leaving succeeds less often, and needs the same opportunity.
+        // Revoking and leaving have the same precondition, but leaving succeeds less often, so
+        // revocations must not get ahead.
         let count = |kind| self.successes.get(kind).copied().unwrap_or(0);
         (self.may_lose(who) && count("revoke") <= count("leave")).then_some(())?;
         self.must(COUNCIL, set_status(who, Status::Revoked));
@@ -289,6 +305,7 @@ impl World {
         if self.below(2) == 0 && self.steal(who).is_some() {
             self.count("steal and suspend");
         }
+
         if MERCHANTS.contains(&who) && self.frozen.is_empty() {
             self.try_to_take_back(who);
         }

@@ -1,5 +1,6 @@
-//! A model of the parties' lives on a restricted chain: valid actions, among them a thief's, between
-//! key rotations, freezes, recoveries, departures, an upgrade, the handover and successors.
+//! A randomised model of the parties' lifecycles on a restricted chain. It interleaves valid
+//! actions, including a thief's, with key rotations, freezes, recoveries, departures, an upgrade,
+//! the handover and successor chains.
 
 mod actions;
 mod bridges;
@@ -34,7 +35,7 @@ const STEPS: usize = 1800;
 /// How often each kind of action and of incident must succeed in a run.
 const MIN_SUCCESSES: usize = 3;
 
-/// A promise that the ledger has broken.
+/// A guarantee that the ledger has violated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Violation {
     MoneyLeftFrozenParty,
@@ -53,17 +54,18 @@ enum Violation {
 }
 
 struct Freeze {
-    /// The member and its staff as they were before.
+    /// The result of `World::membership` before the freeze.
     membership: Value,
     has_new_key: bool,
 }
 
+/// The chain under test, and the model's records of one run.
 struct World {
     chain: Chain,
     random: TestRng,
     /// The protocol to which the run upgrades.
     last_protocol: u16,
-    /// The current key of each party that has replaced its first one.
+    /// The current key of each party that has replaced its original key.
     keys: BTreeMap<u8, u8>,
     last_key: u8,
     frozen: BTreeMap<u8, Freeze>,
@@ -71,15 +73,16 @@ struct World {
     stolen_awards: BTreeMap<u8, (String, u64)>,
     awards: Vec<(u8, String)>,
     paid_bills: Vec<crate::bills::Bill>,
-    /// Each merchant's prices, with the time until which they were in force.
+    /// The prices that the model has seen in force, as (merchant, price, time).
     prices: Vec<(u8, u64, u64)>,
     last_reference: u64,
     /// How often each merchant has replaced its member secret.
     secrets: BTreeMap<u8, u8>,
     /// The opening of each hidden note, by its commitment.
     notes: BTreeMap<[u8; 32], wmall_proofs::amount::Opening>,
-    /// Each party's POINT when the chain began, and all receipts since.
+    /// Each party's POINT holding at the start of the current chain.
     openings: BTreeMap<u8, Holding>,
+    /// All receipts since the start of the current chain.
     history: Vec<(Time, Option<Transaction>, Receipt)>,
     successes: BTreeMap<&'static str, usize>,
     violations: BTreeMap<Violation, String>,
@@ -104,6 +107,7 @@ fn first_chain() -> Chain {
     for who in PARTIES {
         chain.ok(GATEWAY, attest(who, 50 * FUNDS, &format!("capital {who}")));
     }
+
     for (who, code) in [(TEA, "mug"), (NOODLE, "bowl")] {
         chain.ok(
             who,
@@ -132,6 +136,7 @@ fn first_chain() -> Chain {
         })
         .body(),
     );
+
     chain.ok(TEA, deploy_promotion());
     notes::enable(&mut chain);
     bridges::connect(&mut chain);
@@ -188,6 +193,7 @@ impl World {
                 .body(),
             );
         }
+
         self.must(COUNCIL, set("fees.base", 1));
         self.must(
             COUNCIL,
@@ -316,7 +322,8 @@ impl World {
             if step == STEPS / 5 {
                 self.upgrade();
             }
-            // Protocol 4 fails some of the decisions, which the model would take for failed timers.
+            // Skip the handover under protocol 4. Some decisions fail there, and the model would
+            // mistake them for failed timers.
             if step == STEPS / 2 && self.last_protocol > 4 {
                 self.must(COUNCIL, Gov::HandOver.body());
             }

@@ -16,6 +16,8 @@ fn bill(units: u64, in_points: bool) -> Bill {
 }
 
 impl Chain {
+    /// Has `who` claim a voucher of 50 points, and returns the name of the result. The second of
+    /// `keys`, if any, pays the fee.
     fn claim(&mut self, who: u8, voucher: u8, sale: &str, keys: &[u8]) -> &'static str {
         let claim = Points::Claim {
             merchant: account(TEA),
@@ -29,6 +31,7 @@ impl Chain {
             signatures: keys.len() as u8,
             ..self.by(who, claim.body()).unsigned
         };
+
         match self.one(signed(unsigned, keys)).unwrap().0 {
             0 => "ok",
             code => crate::result_code(code).name,
@@ -42,6 +45,7 @@ fn a_bill_is_paid_once_with_several_kinds_of_points() {
     chain.ok(TEA, award(TEA, "a", wallet(CAROL), 100));
     chain.ok(NOODLE, award(NOODLE, "a", wallet(CAROL), 2000));
     let before = chain.has(TEA, POINT);
+
     let pay = |bill, sales: &[(u8, u64)], until_ms| {
         let convert = sales.iter().map(|&(who, units)| Conversion {
             merchant: account(who),
@@ -57,6 +61,7 @@ fn a_bill_is_paid_once_with_several_kinds_of_points() {
     };
     let both = [(TEA, 90), (NOODLE, 1400)];
     let later = chain.time() + DAY;
+
     chain.ok(BOB, pay(bill(1, false), &[], later));
     chain.fails(
         CAROL,
@@ -68,6 +73,7 @@ fn a_bill_is_paid_once_with_several_kinds_of_points() {
         pay(bill(14_000, false), &both, chain.time()),
         "bill_expired",
     );
+
     chain.ok(CAROL, pay(bill(14_000, false), &both, later));
     chain.ok(CAROL, pay(bill(14_000, false), &both[1..], 0));
     chain.fails(BOB, pay(bill(14_000, false), &[], later), "bill_paid");
@@ -77,6 +83,7 @@ fn a_bill_is_paid_once_with_several_kinds_of_points() {
         [6, 600, 180]
     );
     assert_eq!(chain.has(TEA, POINT), before + 14_001);
+
     let may_prove = |who, units| {
         let viewer = crate::Viewer {
             accounts: vec![account(who)],
@@ -107,9 +114,11 @@ fn a_voucher_moves_its_sale_once_and_brings_an_allowance() {
                 },
             )
         };
+
         chain.ok(TEA, Points::SetPending { seconds }.body());
         chain.ok(TILL, award(TEA, "a", wallet(VOUCHER), 50));
         chain.ok(TILL, refund("r1", Some(5)));
+
         assert_eq!(chain.claim(BOB, VOUCHER, "a", &[BOB]), "out_of_bounds");
         (0..2).for_each(|_| assert_eq!(chain.claim(CAROL, VOUCHER, "a", &[CAROL, VOUCHER]), "ok"));
         assert_eq!(chain.allowance(CAROL), 256);
@@ -118,6 +127,7 @@ fn a_voucher_moves_its_sale_once_and_brings_an_allowance() {
             "already_claimed"
         );
         assert_eq!(chain.claim(BOB, CAROL, "a", &[BOB, CAROL]), "unknown_sale");
+
         chain.ok(TILL, award(TEA, "a", wallet(VOUCHER), 50));
         chain.ok(TILL, refund("r2", Some(5)));
         chain.pass(HOUR);

@@ -1,4 +1,4 @@
-//! The cover of points and of POINT.
+//! Tests of cover: the funds that back points and POINT.
 
 use crate::payments::Act as Payment;
 use crate::settlement::LIABILITIES;
@@ -10,10 +10,12 @@ fn bought_points_stay_covered_until_the_claim_period_ends() {
     chain.ok(ALICE, buy(TEA, 9000));
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 5000));
     chain.fails(CAROL, sell(TEA, 5000), "empty_deposit");
+
     chain.ok(TEA, Membership::Leave.body());
     (0..5).for_each(|_| chain.pass(30 * DAY));
     chain.fails(TEA, take_excess(TEA, 1), "below_required_deposit");
     chain.copy().ok(ALICE, sell(TEA, 9000));
+
     (0..2).for_each(|_| chain.pass(30 * DAY));
     chain.ok(TEA, take_excess(TEA, chain.deposit(TEA).open.closing));
 }
@@ -23,6 +25,7 @@ fn a_statement_shows_each_movement_and_the_deposit_follows_the_points() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "first", wallet(ALICE), 1000));
     chain.pass(30 * DAY);
+
     chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 90_000));
     chain.ok(
         TEA,
@@ -47,6 +50,7 @@ fn a_statement_shows_each_movement_and_the_deposit_follows_the_points() {
     ] {
         chain.ok(ALICE, body);
     }
+
     chain.pass(30 * DAY);
     let owed = Reader(&chain.state)
         .get(&LIABILITIES, &statement_position(TEA.into(), 2))
@@ -79,18 +83,22 @@ fn a_defaulted_listing_is_reported_liquidated_and_written_off() {
         merchant: account(TEA),
     }
     .body();
+
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 750));
     [mint(TEA, 250), sell(TEA, 500)]
         .into_iter()
         .for_each(|body| chain.ok(CAROL, body));
     chain.fails(BOB, liquidate.clone(), "not_in_default");
+
     chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
     assert_eq!(
         [listing(&chain).value, listing(&chain).listing.minted],
         [9850, 20_000]
     );
+
     chain.ok(BOB, liquidate);
     assert_eq!(listing(&chain).listing.minted, 10_200);
+
     chain.ok(
         BOB,
         Reserve::WriteOff {
@@ -123,6 +131,7 @@ fn a_pending_award_cannot_be_sold_before_its_refund() {
             ),
         );
     }
+
     chain.pass(HOUR);
     assert_eq!(
         [
@@ -141,12 +150,14 @@ fn point_cannot_be_burnt_and_an_upgrade_accounts_for_earlier_burns() {
         units: 5,
     }
     .body();
+
     let both = vec![
         chain.by(ALICE, burn.clone()),
         chain.by(COUNCIL, chain.upgrade(4, &SEATS).body()),
     ];
     chain.run_unchecked(&Modules, both);
     assert!(crate::check_invariants(&chain.state).is_err());
+
     chain.pass(1);
     chain.fails(ALICE, burn, "backed_asset");
 }
@@ -157,6 +168,7 @@ fn bridged_wmall_earns_no_dividends() {
         Act::{Connect, Send},
         Side::Lock,
     };
+
     let mut chain = Chain::listed(&[TEA]);
     let earning = chain.equity().earning;
     let send = Send {
@@ -177,6 +189,7 @@ fn bridged_wmall_earns_no_dividends() {
         }
         .body(),
     );
+
     chain.ok(TEA, send.clone());
     let mut chain = chain.upgraded();
     chain.ok(TEA, send);
@@ -192,6 +205,7 @@ fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
         .for_each(|body| chain.ok(ALICE, body));
     chain.ok(BOB, buy(TEA, 6000));
     chain.copy().ok(CAROL, sell(TEA, 1000));
+
     chain.ok(TEA, set_rate(TEA, PRICES[0] * 6 / 5, DAY));
     chain.pass(HOUR);
     let strict = crate::exchange::Act::Sell {
@@ -202,12 +216,14 @@ fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
     };
     assert!(chain.reason(BOB, strict.body()).contains("purchase price"));
     assert_eq!(chain.reason(BOB, sell(TEA, 6000)), "");
+
     chain.ok(BOB, sell(TEA, 6000));
     assert_eq!(
         chain.has(BOB, POINT),
         FUNDS,
         "the deposit returns the purchase price if it cannot pay the rise"
     );
+
     chain.ok(CAROL, sell(TEA, 1000));
     assert_eq!(chain.has(CAROL, POINT), 120_000);
 }
@@ -227,6 +243,7 @@ fn a_repeated_liquidation_leaves_the_holders_their_share() {
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 2500));
     chain.ok(CAROL, mint(TEA, 250));
     chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
+
     (0..5).for_each(|_| {
         _ = chain.code(
             BOB,
@@ -243,6 +260,7 @@ fn a_repeated_liquidation_leaves_the_holders_their_share() {
 fn cover_follows_scheduled_transfers_and_captured_holds() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(ALICE, buy(TEA, 9000));
+
     let asset = asset(TEA);
     chain.ok(
         ALICE,
@@ -265,6 +283,7 @@ fn cover_follows_scheduled_transfers_and_captured_holds() {
         }
         .body(),
     );
+
     chain.pass(10);
     chain.ok(
         DAVE,
@@ -274,6 +293,7 @@ fn cover_follows_scheduled_transfers_and_captured_holds() {
         }
         .body(),
     );
+
     chain.ok(CAROL, sell(TEA, 4000));
     chain.ok(DAVE, sell(TEA, 4000));
 }
@@ -287,6 +307,7 @@ fn fees_on_other_trades_do_not_uncover_bought_points() {
             chain.ok(BOB, sell(TEA, 9000));
         }
     }
+
     chain.fails(BOB, buy(TEA, 9000), "empty_deposit");
     chain.ok(ALICE, sell(TEA, 3000));
 }
@@ -296,6 +317,7 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
     chain.ok(ALICE, buy(TEA, 5000));
+
     let give = market::Quantity {
         asset: asset(TEA),
         units: 5000,
@@ -318,6 +340,7 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
         0
     );
     chain.copy().ok(BOB, sell(TEA, 5000));
+
     chain.ok(TEA, offer(TEA, 1, BOB));
     chain.ok(BOB, accept(TEA));
     chain.ok(
@@ -330,6 +353,7 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
         .body(),
     );
     chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
+
     chain.ok(
         TEA,
         record(
@@ -342,6 +366,7 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
         ),
     );
     chain.ok(DAVE, sell(TEA, 2000));
+
     chain.ok(TEA, offer(TEA, 1, CAROL));
     [accept(TEA), sell(TEA, 3000)]
         .into_iter()
@@ -353,6 +378,7 @@ fn points_bought_from_the_basket_take_over_its_cover() {
     let mut chain = Chain::consortium().upgraded();
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 750));
     chain.ok(CAROL, mint(TEA, 250));
+
     chain.ok(
         BOB,
         Reserve::Redeem {
@@ -373,12 +399,14 @@ fn after_the_claim_period_only_the_basket_reaches_its_cover() {
     chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 250));
     chain.ok(CAROL, mint(TEA, 250));
     chain.ok(ALICE, buy(TEA, 300));
+
     chain.ok(TEA, Membership::Leave.body());
     (0..7).for_each(|_| chain.pass(30 * DAY));
     if let excess @ 1.. = chain.deposit(TEA).open.closing - 20_000 {
         chain.ok(TEA, take_excess(TEA, excess));
     }
     chain.fails(ALICE, sell(TEA, 100), "empty_deposit");
+
     chain.ok(
         BOB,
         Reserve::Liquidate {
@@ -397,6 +425,7 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
     [accept(TEA), buy(TEA, 5000)]
         .into_iter()
         .for_each(|body| chain.ok(ALICE, body));
+
     let asset = asset(TEA);
     let hold = Payment::Hold {
         asset,
@@ -414,6 +443,7 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
             units: None,
         },
     );
+
     for outside in [
         Points::Return {
             merchant: account(TEA),
@@ -436,6 +466,7 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
         chain.ok(TEA, refund.clone());
         chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
     }
+
     chain.ok(ALICE, hold);
     chain.ok(TEA, award(TEA, "one", wallet(ALICE), 1));
     chain.ok(
@@ -448,6 +479,7 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
         }
         .body(),
     );
+
     for is_voided in [true, false] {
         let mut chain = chain.copy();
         if is_voided {
@@ -455,6 +487,7 @@ fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
         } else {
             chain.pass(2 * HOUR)
         }
+
         chain.ok(
             ALICE,
             Points::Return {

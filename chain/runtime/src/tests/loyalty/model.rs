@@ -16,8 +16,9 @@ macro_rules! need {
 
 mod cover;
 
-/// The holder of the fees, and the asset number of POINT. Points have their merchant's number.
+/// The model's number for the account that collects fees.
 const FEES: u8 = 0;
+/// The model's asset number for POINT. A merchant's points have the merchant's number.
 const MONEY: u8 = 0;
 const KINDS: u8 = 26;
 
@@ -40,6 +41,7 @@ struct Holder {
     offered: Option<u8>,
 }
 
+/// A merchant's settlement statement for one period.
 #[derive(Clone, Default)]
 struct Sheet {
     sold: i64,
@@ -70,10 +72,12 @@ struct Shop {
     /// All statements; the last one is open.
     sheets: Vec<Sheet>,
     settled_volume: i64,
+    /// The merchant's points in the reserve's basket, and the POINT minted against them.
     basket: (i64, i64),
     /// The points that each wallet has bought, and what it has paid for them.
     lots: BTreeMap<u8, cover::Lot>,
-    /// Member numbers are 0 to 2, and wallets have their owners' numbers.
+    /// The cards, by holder. Keys 0 to 2 are member numbers; a wallet's key is its owner's account
+    /// number.
     holders: BTreeMap<u8, Holder>,
     offers: BTreeMap<u8, u8>,
     links: BTreeMap<u8, u8>,
@@ -90,6 +94,7 @@ struct Model {
     /// The holder, amount, fee and deadline of each withdrawal that is open.
     withdrawals: BTreeMap<u64, (u8, i64, i64, u64)>,
     last_withdrawal: u64,
+    /// The points that `TILL` has awarded, by day.
     till: BTreeMap<u64, i64>,
 }
 
@@ -109,6 +114,7 @@ impl Model {
                 (FUNDS - if who <= NOODLE { REQUIRED } else { 0 }) as i64,
             );
         }
+
         for merchant in [TEA, NOODLE] {
             // The rate was posted in the block after the deposit.
             let joined = chain.deposit(merchant).open.from_ms;
@@ -132,6 +138,7 @@ impl Model {
                 },
             );
         }
+
         model
     }
 
@@ -165,7 +172,8 @@ impl Model {
         !shop.is_suspended && shop.cover_by.is_none_or(|by| self.now < by)
     }
 
-    /// Returns the value of a unit as a fraction, scaled by `bps`, if the market is open.
+    /// Returns the price of one unit, scaled by `bps`, as a numerator and a denominator. Returns
+    /// `None` if the merchant's points cannot be traded.
     fn price(
         &self,
         merchant: u8,
@@ -180,11 +188,13 @@ impl Model {
         } else {
             *price
         };
+
         need!(if self.is_good(merchant) {
             self.now < *until
         } else {
             !needs_standing
         });
+
         Some((
             (price * bps).into(),
             if merchant == TEA {
@@ -219,7 +229,8 @@ impl Model {
         }
     }
 
-    /// Buys `units`, or sells them if they are negative. Returns the consumer's POINT.
+    /// Buys `units` of points, or sells them if `units` is negative. Returns the POINT that the
+    /// consumer pays or receives.
     fn trade(&mut self, merchant: u8, who: u8, units: i64) -> Option<i64> {
         let sign = units.signum();
         let is_buy = units > 0;
@@ -236,10 +247,12 @@ impl Model {
             value = paid;
         }
         need!(money > 0);
+
         let reserved = self.reserved(merchant);
         self.add(who, merchant, units)?;
         self.add(who, MONEY, -sign * money)?;
         self.add(FEES, MONEY, (money - value).abs())?;
+
         let shop = self.shop(merchant);
         let before = shop.settled_volume * 30 / 10_000;
         shop.settled_volume += if shop.is_spread { 0 } else { value };
@@ -267,6 +280,7 @@ impl Model {
         } else if self.take_lot(merchant, who, -units).paid < value {
             need!(deposit >= self.reserved(merchant));
         }
+
         Some(money)
     }
 
@@ -275,6 +289,7 @@ impl Model {
         let found = self.holder(merchant, holder);
         let rest = (units - found.debt).max(0);
         found.debt = (found.debt - units).max(0);
+
         match (holder >= ALICE).then_some(holder).or(found.wallet) {
             Some(wallet) => {
                 found.forwarded += rest;
@@ -298,6 +313,7 @@ impl Model {
         let taken = wallet.map_or(0, |wallet| {
             (units - held).min(limit).min(self.has(wallet, merchant))
         });
+
         let balance = found.balance - held;
         let debt = found.debt + units - held - taken;
         let forwarded = found.forwarded - taken;
@@ -307,6 +323,7 @@ impl Model {
             forwarded,
             ..found
         };
+
         self.add(wallet.unwrap_or(ALICE), merchant, -taken)?;
         self.trim_lot(merchant, holder, held + taken);
         Some(())
@@ -317,6 +334,7 @@ impl Model {
         let offered = offered.filter(|member| self.holder(merchant, *member).offered == Some(who));
         let member = offered.or(self.shop(merchant).links.get(&who).copied())?;
         self.shop(merchant).links.insert(who, member);
+
         let found = self.holder(merchant, member);
         need!(offered.is_some() || found.wallet == Some(who));
         let units = std::mem::take(&mut found.balance);
@@ -329,6 +347,7 @@ impl Model {
             };
         found.wallet = Some(who);
         found.offered = found.offered.filter(|to| *to != who);
+
         if let Some(former) = former {
             self.move_lot(merchant, former, who, units);
         }
@@ -340,17 +359,20 @@ impl Model {
         let now = self.now;
         let prices = &mut self.shop(merchant).prices;
         prices.retain(|price| price.0 <= now);
+
         let current = prices.last_mut()?;
         if current.1 == price {
             current.2 = current.2.max(now + valid);
             return Some(());
         }
+
         for (at, (_, old, _)) in prices.iter().enumerate() {
             let is_recent = prices
                 .get(at + 1)
                 .is_none_or(|next| next.0 + DAY > now + HOUR);
             need!(!is_recent || (price - old).abs() * 5 <= *old);
         }
+
         prices.push((now + HOUR, price, now + HOUR + valid));
         Some(())
     }
@@ -363,11 +385,13 @@ impl Model {
         } else {
             shop.required.max(cover)
         };
+
         let sheet = &mut shop.sheets[index];
         sheet.is_paid = true;
         let fee = sheet.fee;
         let payout = sheet.proceeds().min(shop.deposit + refund - kept).max(0);
         need!(refund <= fee);
+
         self.add(FEES, MONEY, fee - refund)?;
         self.add(merchant, MONEY, payout)?;
         self.change_deposit(merchant, refund - payout)
@@ -380,6 +404,7 @@ impl Model {
         let last = shop.sheets.last_mut().unwrap();
         last.pay_at = now + 3 * DAY;
         last.volume = last.sold.min(4 * shop.required);
+
         let recent = shop
             .sheets
             .iter()
@@ -392,6 +417,7 @@ impl Model {
             .max(cover);
         shop.cover_by =
             (shop.deposit < shop.required).then(|| shop.cover_by.unwrap_or(now + 7 * DAY));
+
         shop.closes_at = now + 30 * DAY;
         shop.sheets.push(Sheet {
             pay_at: u64::MAX,
@@ -411,6 +437,7 @@ impl Model {
             self.withdrawals.remove(&id);
             self.add(who, MONEY, units + fee);
         }
+
         for merchant in [TEA, NOODLE] {
             let last = self.shop(merchant).sheets.len().checked_sub(2);
             if let Some(last) = last.filter(|last| {
@@ -425,7 +452,8 @@ impl Model {
         }
     }
 
-    /// Applies an operation of the points module. The caller discards the model if it is rejected.
+    /// Applies an operation of the points module. If the operation is rejected, the caller discards
+    /// the changed model.
     fn apply_points(
         &mut self,
         Operation {
@@ -535,6 +563,7 @@ impl Model {
                         && new > 0
                         && minted + new <= CEILING as i64
                 );
+
                 self.shop(merchant).basket = (points + units, minted + new);
                 self.take_lot(merchant, who, units);
                 self.add(who, merchant, -units)?;
@@ -548,6 +577,7 @@ impl Model {
                 let cost = self
                     .worth(merchant, units, 10_000, true, false)?
                     .max(ceil((minted * units).into(), points.into()));
+
                 self.shop(merchant).basket = (points - units, (minted - cost).max(0));
                 self.add(FEES, MONEY, (cost - minted).max(0))?;
                 self.add(who, MONEY, -cost)
@@ -575,7 +605,9 @@ impl Model {
         } = operation;
         let now = self.now;
         let last = self.shop(merchant).sheets.len().checked_sub(2);
-        // A freeze stops all that concerns the merchant's money or points, but not an arbiter or the council.
+
+        // A freeze stops every operation on the merchant's money or points, except those of an
+        // arbiter or the council.
         need!(!self.shop(merchant).is_suspended || matches!(kind, 11..=13 | 24..));
 
         match kind {
@@ -650,6 +682,7 @@ impl Model {
         let new = format!("step {step}");
         let withdrawal = self.last_withdrawal;
         let period = self.shops[&merchant].sheets.len() as u32 - 1;
+
         match kind {
             0 => (merchant, award(merchant, &sale, wallet(who), units)),
             1 => (
@@ -750,11 +783,13 @@ impl Model {
                 "asset {of} of {who}"
             );
         }
+
         let minted: i64 = self.shops.values().map(|shop| shop.basket.1).sum();
         assert_eq!(
             Reader(&chain.state).asset(POINT).unwrap().unwrap().supply as i64,
             self.attested + minted
         );
+
         for (merchant, shop) in &self.shops {
             let found = chain.deposit(*merchant);
             let found = (
@@ -772,6 +807,7 @@ impl Model {
                     shop.sheets.len()
                 )
             );
+
             for (who, holder) in &shop.holders {
                 let card = chain.card(
                     *merchant,
@@ -803,6 +839,7 @@ fn random_histories_match_the_model() {
     let histories = u64::from(histories() / 16);
     let founded = Chain::consortium().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     let mut seen = BTreeSet::new();
+
     for seed in 0..histories {
         let mut chain = founded.copy();
         let mut model = Model::of(&founded);
@@ -811,6 +848,7 @@ fn random_histories_match_the_model() {
             chain.now += [HOUR, DAY, 4 * DAY, 12 * DAY]
                 .get(usize::from(random[0] % 24))
                 .unwrap_or(&0);
+
             let kind = random[1] % KINDS;
             let merchant = TEA + random[2] % 2;
             let who = ALICE + random[3] % 2;
@@ -822,6 +860,7 @@ fn random_histories_match_the_model() {
                 small: random[4] % 12,
                 units,
             };
+
             model.advance(chain.time() + 1);
             let (sender, body) = model.transaction(operation, step);
             let mut next = model.clone();
@@ -832,6 +871,7 @@ fn random_histories_match_the_model() {
                 is_accepted,
                 "seed {seed}, step {step}, {operation:?}: {result}"
             );
+
             if is_accepted {
                 model = next;
                 seen.insert(kind);
@@ -839,6 +879,7 @@ fn random_histories_match_the_model() {
             model.assert_matches(&chain);
         }
     }
+
     assert_eq!(
         seen.len(),
         usize::from(KINDS),

@@ -1,13 +1,14 @@
-//! Runs the business with each parameter at both ends of its range, and checks the parameter's effect.
+//! Sets each parameter of the loyalty modules to both ends of its range, and checks its effect.
 
 use wmall_ledger::Runtime;
 
 use crate::tests::fixtures::consortium::*;
 
-/// Sets one parameter in the state of a running consortium, and checks that it has that effect.
+/// Sets one parameter on a running consortium, and checks its effect.
 fn check(name: &str, value: u64) {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 100));
+
     chain.ok(
         COUNCIL,
         crate::council::Act::ModuleParameters(vec![(name.into(), value)]).body(),
@@ -22,6 +23,7 @@ fn check(name: &str, value: u64) {
     );
     chain.epoch = Epoch(1);
     chain.wait(DAY);
+
     let ms = value.saturating_mul(1000);
     let share = |units: u64| units * value / 10_000;
     let is_paid = |chain: &Chain| chain.closed(TEA, 1).unwrap().paid.is_some();
@@ -31,6 +33,7 @@ fn check(name: &str, value: u64) {
         chain.wait(1);
         assert!(holds(chain));
     };
+
     match name {
         "reserve.max_deposit" => {
             let largest = value.min(100_000_000_000);
@@ -116,6 +119,7 @@ fn check(name: &str, value: u64) {
         }
         _ => panic!("{name} has no test"),
     }
+
     // Periods still close, and consumers can still sell.
     let periods = chain.deposit(TEA).open.number;
     chain.wait(400 * DAY);
@@ -141,6 +145,7 @@ fn every_parameter_works_at_both_ends_and_is_rejected_beyond_them() {
         let (min, max) = parameter.range;
         println!("{name}");
         [min, max].into_iter().for_each(|value| check(name, value));
+
         for beyond in min.checked_sub(1).into_iter().chain([max + 1]) {
             let set = crate::council::Act::ModuleParameters(vec![(name.into(), beyond)]);
             assert_eq!(

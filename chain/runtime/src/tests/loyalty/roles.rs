@@ -10,6 +10,7 @@ fn every_action_succeeds_for_exactly_its_roles() {
     let everyone = [
         TEA, NOODLE, GATEWAY, ARBITER, TILL, FINANCE, ALICE, BROKER, MAKER, COUNCIL,
     ];
+
     // Everyone gets funds, points and a link, so that only the role can make an action fail.
     for who in everyone {
         let id = if who == COUNCIL {
@@ -42,12 +43,14 @@ fn every_action_succeeds_for_exactly_its_roles() {
         );
         chain.ok(who, accept(TEA));
     }
+
     chain.ok(ALICE, mint(TEA, 5));
     chain.ok(ALICE, give_back(TEA, 5));
     chain.ok(TEA, deposit(TEA, 10));
     chain.wait(30 * DAY);
     chain.ok(NOODLE, dispute(NOODLE, 1));
     chain.ok(ALICE, withdraw(10, "open"));
+
     let member = MemberId([ALICE; 16]);
     let tea = account(TEA);
     let council = &[COUNCIL][..];
@@ -128,6 +131,7 @@ fn every_action_succeeds_for_exactly_its_roles() {
         (take_excess(TEA, 1), finance),
         (dispute(TEA, 1), finance),
     ];
+
     let succeeding = |chain: &Chain, body: &Body| {
         Vec::from_iter(
             everyone
@@ -144,6 +148,7 @@ fn every_action_succeeds_for_exactly_its_roles() {
         );
     }
     assert_eq!(succeeding(&chain, &rule(NOODLE, 1, 0)), [ARBITER]);
+
     let roles = vec![Role::Merchant, Role::Arbiter];
     chain.ok(
         COUNCIL,
@@ -159,6 +164,7 @@ fn every_action_succeeds_for_exactly_its_roles() {
 
     let mut chain = Chain::bare(json!({}));
     assert_eq!(succeeding(&chain, &founding()[0].1), council);
+
     founding()
         .into_iter()
         .take(7)
@@ -197,10 +203,12 @@ fn staff_have_a_daily_limit_and_retries_do_not_count() {
     }
     assert_eq!(chain.code(TILL, award(TEA, "b", number(1), 1)), 804);
     assert_eq!(chain.code(TILL, offer(TEA, 1, BOB)), 804);
+
     chain.ok(FINANCE, deposit(TEA, 1000));
     assert_eq!(chain.code(FINANCE, take_excess(TEA, STAFF_LIMIT + 1)), 804);
     chain.ok(FINANCE, take_excess(TEA, STAFF_LIMIT));
     assert_eq!(chain.has(TEA, POINT), FUNDS - REQUIRED + STAFF_LIMIT);
+
     chain.wait(DAY);
     chain.ok(TILL, award(TEA, "b", number(1), 1));
 }
@@ -217,6 +225,7 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
             .unwrap()
             .is_some()
     };
+
     founding()
         .into_iter()
         .for_each(|(who, body)| chain.ok(who, body));
@@ -233,8 +242,10 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
         );
     }
     chain.ok(TEA, award(TEA, "a", wallet(customer), 5));
+
     let alone = chain.by(customer, sell(TEA, 5));
     assert_eq!(chain.one(alone.clone()), Err(Skipped::NotPermitted));
+
     let sponsored = signed(
         Unsigned {
             fee_payer: Some(account(till)),
@@ -246,6 +257,7 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
         (chain.one(sponsored), chain.has(customer, POINT)),
         (Ok((0, 0)), 500)
     );
+
     chain.ok(COUNCIL, set_status(shop, Status::Revoked));
     // Alice had her permit from the genesis.
     assert_eq!(
@@ -256,7 +268,8 @@ fn members_and_staff_have_permits_until_they_are_revoked() {
     assert_eq!(chain.code(ALICE, award(shop, "b", wallet(BOB), 1)), 803);
 }
 
-/// Sends one action from a module that is not allowed to, and passes its calls to the real modules.
+/// Runs a function as the action of an unauthorised module, and forwards its calls to the real
+/// modules.
 struct Intruder(fn(&mut wmall_ledger::Context<'_, '_>));
 
 impl wmall_ledger::Runtime for Intruder {
@@ -287,6 +300,7 @@ impl wmall_ledger::Runtime for Intruder {
 fn another_module_cannot_reclaim_issue_or_post() {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(BOB), 5));
+
     let intruders = [
         Intruder(|context| _ = context.reclaim(&account(BOB), asset(TEA), 1)),
         Intruder(|context| _ = context.allow_reclaim(POINTS)),
@@ -304,6 +318,7 @@ fn another_module_cannot_reclaim_issue_or_post() {
             _ = crate::settlement::post(context, posting);
         }),
     ];
+
     for (number, intruder) in intruders.iter().enumerate() {
         let transaction = chain.by(
             0,

@@ -1,4 +1,4 @@
-//! Checks the rules of the points protocol against figures that are worked out by hand.
+//! Checks the rules of the points protocol against worked examples.
 
 use crate::points::MAX_ENTRIES;
 use crate::tests::fixtures::consortium::*;
@@ -16,6 +16,7 @@ fn a_reversal_that_finds_too_few_points_leaves_a_debt() {
             },
         )
     };
+
     assert_eq!(chain.code(TEA, reverse("r1", None)), 903);
     chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 100));
     assert_eq!(chain.code(TEA, award(TEA, "sale", wallet(ALICE), 101)), 902);
@@ -27,6 +28,7 @@ fn a_reversal_that_finds_too_few_points_leaves_a_debt() {
         }
         .body(),
     );
+
     chain.ok(TEA, reverse("r1", Some(20)));
     assert_eq!(chain.code(TEA, reverse("r2", Some(81))), 904);
     for _ in 0..2 {
@@ -40,6 +42,7 @@ fn a_reversal_that_finds_too_few_points_leaves_a_debt() {
         )
     };
     assert_eq!((state(&chain), chain.has(BOB, asset(TEA))), ((0, 70), 70));
+
     chain.ok(TEA, award(TEA, "later", wallet(ALICE), 75));
     assert_eq!(state(&chain), (5, 0));
 }
@@ -49,12 +52,14 @@ fn link_needs_both_parties_and_limits_reversals_to_linked_points() {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", number(1), 40));
     chain.ok(ALICE, buy(TEA, 100));
+
     assert_eq!(chain.code(ALICE, accept(TEA)), 906);
     chain.ok(TEA, offer(TEA, 1, BOB));
     chain.ok(TEA, offer(TEA, 1, ALICE));
     assert_eq!(chain.code(BOB, accept(TEA)), 906);
     chain.ok(ALICE, accept(TEA));
     assert_eq!(chain.code(TILL, offer(TEA, 1, BOB)), 803);
+
     chain.ok(TEA, award(TEA, "b", number(1), 10));
     chain.ok(ALICE, give_back(TEA, 15));
     assert_eq!(
@@ -64,6 +69,7 @@ fn link_needs_both_parties_and_limits_reversals_to_linked_points() {
         ),
         (135, 15)
     );
+
     chain.ok(
         TEA,
         record(
@@ -101,9 +107,11 @@ fn the_largest_batch_fits_a_transaction_and_is_atomic() {
         }
         .body()
     };
+
     let largest = batch((0..MAX_ENTRIES).map(entry).collect());
     assert!(encode(&chain.by(TEA, largest.clone())).len() <= wmall_ledger::MAX_TRANSACTION);
     chain.ok(TEA, largest);
+
     assert_eq!(
         chain.code(TEA, batch((0..=MAX_ENTRIES).map(entry).collect())),
         Code::OutOfBounds as u16
@@ -132,6 +140,7 @@ fn a_withdrawal_is_paid_declined_or_returned() {
         chain.ok(ALICE, withdraw(10_001, reference));
     }
     assert_eq!(chain.has(ALICE, POINT), FUNDS - 3 * 10_012);
+
     chain.ok(GATEWAY, Reserve::Pay { withdrawal: 1 }.body());
     chain.ok(GATEWAY, Reserve::Decline { withdrawal: 2 }.body());
     chain.wait(3 * DAY);
@@ -145,6 +154,7 @@ fn a_withdrawal_is_paid_declined_or_returned() {
         (chain.has(ALICE, POINT), chain.held(&fee_pot(), POINT)),
         (FUNDS - 10_012, 11)
     );
+
     chain.ok(COUNCIL, admit(BROKER, Role::Gateway));
     let elsewhere = Reserve::Withdraw {
         gateway: account(BROKER),
@@ -161,11 +171,13 @@ fn minting_stops_at_the_ceiling_and_when_the_basket_loses_value() {
     assert_eq!(chain.code(ALICE, mint(TEA, 251)), 1006);
     chain.ok(ALICE, mint(TEA, 200));
     assert_eq!(chain.has(ALICE, POINT), FUNDS + 16_000);
+
     for (price, code) in [(800_000, 0), (790_000, 1007)] {
         chain.ok(TEA, set_rate(TEA, price, 9 * DAY));
         chain.wait(DAY + HOUR);
         assert_eq!(chain.copy().code(ALICE, mint(TEA, 1)), code);
     }
+
     assert_eq!(chain.code(ALICE, unmint(TEA, 201)), 1008);
     // The points are worth 15,800, but 16,000 were minted against them.
     chain.ok(ALICE, unmint(TEA, 200));
@@ -192,19 +204,23 @@ fn rate_changes_are_delayed_and_limited_and_rates_expire() {
         chain.ok(BOB, sell(TEA, 1));
         (FUNDS - left, chain.has(BOB, POINT) - left)
     };
+
     for price in [1_200_001, 799_999] {
         assert_eq!(chain.code(TEA, set_rate(TEA, price, DAY)), 1102);
     }
+
     chain.ok(TEA, set_rate(TEA, 1_200_000, 2 * DAY));
     chain.wait(HOUR - 3);
     assert_eq!(prices(&chain), (120, 100));
     chain.wait(1);
     assert_eq!(prices(&chain), (120, 120));
+
     chain.wait(1);
-    // Two steps within a day are limited together.
+    // The limit applies to the combined change within a day.
     assert_eq!(chain.code(TEA, set_rate(TEA, 1_300_000, DAY)), 1102);
     chain.wait(DAY - HOUR);
     chain.ok(TEA, set_rate(TEA, 1_300_000, DAY));
+
     chain.wait(DAY + HOUR);
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
     assert_eq!(
@@ -212,6 +228,7 @@ fn rate_changes_are_delayed_and_limited_and_rates_expire() {
             .map(|body| chain.code(ALICE, body)),
         [1101; 4]
     );
+
     // A suspended merchant still has to buy its points back, as far as its deposit goes.
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     assert_eq!(
@@ -225,6 +242,7 @@ fn a_conversion_is_atomic_limited_and_counts_once() {
     let mut chain = Chain::consortium();
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 10));
     chain.ok(NOODLE, set_mode(NOODLE, FeeMode::Spread));
+
     let from = account(TEA);
     let to = account(NOODLE);
     let quote = json!({ "quote": { "from": from, "to": to, "units": "5", "at_ms": chain.time() } });
@@ -233,6 +251,7 @@ fn a_conversion_is_atomic_limited_and_counts_once() {
         crate::query("exchange", quote, &chain.state),
         Ok(json!("134"))
     );
+
     let convert = |limit| {
         Trade::Convert {
             from,
@@ -266,11 +285,13 @@ fn an_overdue_shortfall_stops_awards_but_not_sales() {
     chain.ok(TEA, award(TEA, "a", wallet(ALICE), 1000));
     chain.ok(ALICE, sell(TEA, 300));
     chain.wait(30 * DAY);
-    // The mean of 60,000, 60,000 and 30,000, and the deposit less the sale and its fee.
+    // The requirement is the mean of 60,000, 60,000 and 30,000. The deposit has paid for the sale
+    // and its fee.
     assert_eq!(
         (chain.deposit(TEA).required, chain.deposit(TEA).open.closing),
         (50_000, 29_910)
     );
+
     chain.wait(7 * DAY - 2);
     chain.ok(TEA, award(TEA, "b", wallet(ALICE), 1));
     assert_eq!(chain.code(TEA, award(TEA, "c", wallet(ALICE), 1)), 1202);
@@ -282,6 +303,7 @@ fn an_overdue_shortfall_stops_awards_but_not_sales() {
         [buy(TEA, 1), convert(TEA, 1)].map(|body| chain.code(ALICE, body)),
         [1202, 0]
     );
+
     chain.ok(TEA, deposit(TEA, 50_000 - 29_810 - 1));
     assert_eq!(chain.code(TEA, award(TEA, "c", wallet(ALICE), 1)), 1202);
     chain.ok(TEA, deposit(TEA, 1));
@@ -303,6 +325,7 @@ fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
     chain.ok(ALICE, buy(TEA, 500));
     chain.ok(ALICE, sell(TEA, 100));
     assert_eq!(chain.code(TEA, dispute(TEA, 1)), 1204);
+
     chain.wait(30 * DAY);
     let statement = chain.closed(TEA, 1).unwrap();
     assert_eq!(
@@ -311,6 +334,7 @@ fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
     );
     // The requirement is 43,334. The net is not part of the excess.
     assert_eq!(chain.deposit(TEA).excess(), REQUIRED - 43_334);
+
     let paid = |chain: &Chain| {
         (
             chain.has(TEA, POINT) - (FUNDS - REQUIRED),
@@ -329,6 +353,7 @@ fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
     chain.ok(TEA, dispute(TEA, 1));
     chain.wait(13 * DAY);
     assert_eq!(paid(&chain), (0, 0));
+
     let mut undecided = chain.copy();
     undecided.wait(DAY);
     assert_eq!(paid(&undecided), (39_820, 180));
@@ -347,7 +372,7 @@ fn a_statement_is_paid_net_after_its_window_or_a_ruling() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Wealth is exact: it is counted in millionths of a unit of POINT.
+    /// Wealth is counted in millionths of a unit of POINT, so that no rounding occurs.
     #[test]
     fn no_trade_at_unchanged_rates_makes_anyone_richer(
         prices in [800_000..1_200_000u64, 3_000_000..4_400_000u64],
@@ -362,10 +387,12 @@ proptest! {
             chain.ok(COUNCIL, Reserve::List { merchant: account(merchant), ceiling: CEILING, haircut_bps }.body());
         }
         chain.wait(HOUR);
+
         let wealth = |chain: &Chain| {
             let points = chain.has(ALICE, asset(TEA)) * prices[0] * 100 + chain.has(ALICE, asset(NOODLE)) * prices[1];
             chain.has(ALICE, POINT) * 1_000_000 + points
         };
+
         let mut executed = 0;
         for (kind, merchant, units) in trades {
             let before = wealth(&chain);

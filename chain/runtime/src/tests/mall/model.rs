@@ -7,6 +7,8 @@ use OrderState::*;
 
 use crate::tests::fixtures::shops::*;
 
+// Returns `None` from the enclosing function, which rejects the operation, unless the condition
+// holds.
 macro_rules! need {
     ($condition:expr) => {
         if !$condition {
@@ -31,6 +33,7 @@ struct Operation {
     amounts: [i64; 3],
 }
 
+/// An order in the model. The arrays have one element per product in `GOODS`.
 #[derive(Clone)]
 struct Deal {
     buyer: u8,
@@ -53,7 +56,7 @@ struct Deal {
 struct Model {
     now: u64,
     is_suspended: bool,
-    /// The reserved units of each good that its last count did not find.
+    /// The reserved units of each product that were missing at its last stock count.
     missing: [i64; 3],
     stake: i64,
     prices: [i64; 3],
@@ -72,6 +75,7 @@ impl Model {
         (*balance >= 0).then_some(())
     }
 
+    /// Moves units between two stock counters: 0 is available, 1 is reserved and 2 is sold.
     fn move_stock(&mut self, units: [i64; 3], from: usize, to: usize) {
         for (stock, units) in self.stock.iter_mut().zip(units) {
             (stock[from], stock[to]) = (stock[from] - units, stock[to] + units);
@@ -99,6 +103,7 @@ impl Model {
         let value = (0..3)
             .map(|good| units[good] * deal.prices[good])
             .sum::<i64>();
+
         deal.kept = [0, 1, 2].map(|good| deal.kept[good] - units[good]);
         deal.returning = [0; 3];
         deal.escrow -= value;
@@ -119,6 +124,7 @@ impl Model {
             kept,
             ..
         } = self.deals[at];
+
         let commission = if has_referrer { escrow / 20 } else { 0 };
         self.add(REFERRER, POINT, commission);
         self.add(TEA, POINT, escrow - commission - escrow / 50);
@@ -131,6 +137,7 @@ impl Model {
                 escrow * EARN as i64 / 10_000
             },
         );
+
         self.deals[at].escrow = 0;
         self.enter(at, if kept == [0; 3] { Returned } else { Closed }, None);
     }
@@ -140,6 +147,7 @@ impl Model {
         if let Some(since) = deal.returning_since.take() {
             deal.received = deal.received.map(|start| start + self.now - since);
         }
+
         match (0..3)
             .filter(|good| deal.kept[*good] > 0)
             .map(|good| GOODS[good].1)
@@ -163,6 +171,7 @@ impl Model {
                 .filter(|at| deals[*at].deadline <= now && !is_paused(&deals[*at]))
                 .min_by_key(|at| deals[*at].deadline)
         };
+
         while let Some(at) = next_due(&self.deals) {
             match self.deals[at].state {
                 Returning if is_suspended => self.enter(at, Disputed, Some(14)),
@@ -177,6 +186,7 @@ impl Model {
                 }
             }
         }
+
         for (from, (mut bids, has_started)) in self
             .auctions
             .clone()
@@ -219,6 +229,7 @@ impl Model {
             .sum();
         need!(self.is_trading() && amounts != [0; 3] && rare + amounts[2] <= GOODS[2].2?);
         need!((0..3).all(|good| amounts[good] <= self.stock[good][0]));
+
         let prices = self.prices;
         let escrow = (0..3).map(|good| amounts[good] * self.prices[good]).sum();
         self.move_stock(amounts, 0, 1);
@@ -311,6 +322,7 @@ impl Model {
             amounts,
             ..
         } = operation;
+
         match kind {
             0 => return self.place(operation),
             1..=11 => return self.step(operation),
@@ -338,6 +350,7 @@ impl Model {
                 let merchant = who - ALICE + TEA;
                 let units = new_bid(operation);
                 need!(merchant == NOODLE || self.is_trading());
+
                 let (bids, _) = self
                     .auctions
                     .entry((self.now + 3 * DAY) / WEEK * WEEK + 4 * DAY)
@@ -347,6 +360,7 @@ impl Model {
                     .position(|bid| bid.0 == merchant)
                     .map_or(0, |own| bids.remove(own).1);
                 need!(units > before && units >= ONE_WMALL as i64);
+
                 bids.insert(
                     bids.partition_point(|bid| bid.1 >= units),
                     (merchant, units),
@@ -366,6 +380,7 @@ impl Model {
             small,
             amounts,
         } = operation;
+
         let (buyer, state) = self
             .deals
             .get(at)
@@ -379,6 +394,7 @@ impl Model {
         };
         let sku = GOODS[small].0;
         let units = amounts[0] as u32;
+
         let (sender, next) = match kind {
             0 => {
                 return (
@@ -463,6 +479,7 @@ impl Model {
                 "asset {asset} of {who}"
             );
         }
+
         assert_eq!(
             chain.escrow() as i64,
             self.deals.iter().map(|deal| deal.escrow).sum::<i64>()
@@ -471,6 +488,7 @@ impl Model {
             chain.held(&pot(17, "stakes"), POINT) as i64,
             self.stake + STAKE as i64
         );
+
         for ((sku, ..), counts) in GOODS.iter().zip(self.stock) {
             let [available, reserved, sold] = counts.map(|units| units as u64);
             assert_eq!(
@@ -483,6 +501,7 @@ impl Model {
                 }
             );
         }
+
         for (id, deal) in (1..).zip(&self.deals) {
             let found = Reader(&chain.state)
                 .get(&mall::ORDERS, &Position(id))
@@ -519,6 +538,7 @@ fn random_histories_match_the_model() {
     let mut seen = BTreeSet::new();
     (0..3).for_each(|good| base.ok(TEA, listing(good, 5000, 20)));
     base.ok(NOODLE, list(NOODLE, vec![product("mug", 1, 1)]));
+
     let holdings = [TEA, NOODLE, ALICE, BOB, REFERRER]
         .into_iter()
         .flat_map(|who| [POINT, WMALL, asset(TEA)].map(|asset| (who, asset)));
@@ -532,6 +552,7 @@ fn random_histories_match_the_model() {
         balances,
         ..Model::default()
     };
+
     for seed in 0..u64::from(histories() / 16) {
         let mut chain = base.copy();
         let mut model = first.clone();
@@ -540,6 +561,7 @@ fn random_histories_match_the_model() {
             chain.now += [HOUR, DAY, 4 * DAY, 15 * DAY]
                 .get(usize::from(random[0] % 80))
                 .unwrap_or(&0);
+
             // A block with a transaction runs only a few timers.
             model.advance(chain.time() + 1);
             chain.wait(1);
@@ -549,7 +571,8 @@ fn random_histories_match_the_model() {
                 .deals
                 .len()
                 .saturating_sub(1 + usize::from(random[3] % 4));
-            // Half of the operations suit the order's state, so that orders get far.
+            // Half of the operations are chosen to fit the order's state, so that orders reach the
+            // later states.
             let suitable: &[u8] = match model.deals.get(order).map(|deal| deal.state) {
                 Some(Placed) => &[1],
                 Some(Accepted) => &[4],
@@ -570,6 +593,7 @@ fn random_histories_match_the_model() {
                 small,
                 amounts,
             };
+
             let (sender, body) = model.transaction(operation);
             let mut next = model.clone();
             let is_accepted = next.apply(operation).is_some();
@@ -579,6 +603,7 @@ fn random_histories_match_the_model() {
                 is_accepted,
                 "seed {seed}, step {number}, {operation:?}: {result}"
             );
+
             if is_accepted {
                 model = next;
                 seen.insert(operation.kind);
@@ -586,6 +611,7 @@ fn random_histories_match_the_model() {
             model.assert_matches(&chain);
         }
     }
+
     assert_eq!(
         seen.len(),
         usize::from(KINDS),

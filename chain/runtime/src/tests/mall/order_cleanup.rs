@@ -14,6 +14,7 @@ fn a_shop_refunds_in_every_open_state_and_a_buyer_withdraws_a_return() {
         (ALICE, Step::WithdrawReturn),
         (ALICE, object()),
     ];
+
     for (who, body) in [(ALICE, order(purchase(&[("mug", 3)])))]
         .into_iter()
         .chain(steps.map(|(who, next)| (who, step(1, next))))
@@ -31,10 +32,12 @@ fn a_shop_refunds_in_every_open_state_and_a_buyer_withdraws_a_return() {
             [FUNDS, 10]
         );
     }
+
     assert_eq!(
         [0, 8 * DAY].map(|ms| crate::late_disputes(&chain.state, chain.time() + ms).unwrap()),
         [0, 1]
     );
+
     chain.ok(TEA, step(1, Step::Refund { restock: false }));
     assert_eq!(chain.order(1).order.state, OrderState::Returned);
 }
@@ -43,6 +46,7 @@ fn a_shop_refunds_in_every_open_state_and_a_buyer_withdraws_a_return() {
 fn a_rejected_order_returns_only_counted_stock() {
     let mut chain = Chain::with_shops().upgraded();
     chain.ok(ALICE, order(purchase(&[("mug", 5)])));
+
     for change in [StockChange::Set(1), StockChange::Add(2)] {
         chain.ok(
             TEA,
@@ -56,6 +60,7 @@ fn a_rejected_order_returns_only_counted_stock() {
         );
     }
     assert_eq!(chain.stock("mug").available, 0);
+
     chain.ok(
         TEA,
         step(
@@ -73,6 +78,7 @@ fn finished_orders_leave_the_state_after_the_retention() {
     let mut chain = Chain::with_shops();
     chain.buy_and_close(ALICE, &[("mug", 1)]);
     let mut chain = chain.upgraded().with("mall.retention_s", 10);
+
     let keys = chain.state.len();
     chain.buy_and_close(ALICE, &[("mug", 1)]);
     chain.pass(10_000);
@@ -80,6 +86,7 @@ fn finished_orders_leave_the_state_after_the_retention() {
         chain.state.len() <= keys + 1,
         "only the merchant's totals are new"
     );
+
     let first = |chain: &Chain| Reader(&chain.state).get(&ORDERS, &Position(1)).unwrap();
     assert!(first(&chain).is_some());
     chain.pass(400 * DAY);

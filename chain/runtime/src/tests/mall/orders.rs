@@ -8,7 +8,8 @@ use crate::{Sight, Viewer};
 
 const TOTAL: u64 = 2 * 10_000 + 25_050;
 
-/// Returns a chain whose order 1 has reached each state. The second dispute is the merchant's.
+/// Returns one chain per order state, with order 1 in that state. `Disputed` appears twice: first
+/// raised by the buyer, then by the merchant.
 fn every_state() -> Vec<(OrderState, Chain)> {
     let mut placed = Chain::with_shops();
     placed.ok(
@@ -18,6 +19,7 @@ fn every_state() -> Vec<(OrderState, Chain)> {
             ..purchase(&[("mug", 1), ("pot", 1), ("mug", 1)])
         }),
     );
+
     let after = |chain: &Chain, steps: &[(u8, Step)]| {
         let mut chain = chain.copy();
         steps
@@ -25,12 +27,14 @@ fn every_state() -> Vec<(OrderState, Chain)> {
             .for_each(|(who, next)| chain.ok(*who, step(1, next.clone())));
         chain
     };
+
     let accepted = after(&placed, &[(TEA, Step::Accept)]);
     let shipped = after(&accepted, &[(TEA, ship())]);
     let received = after(&shipped, &[(ALICE, Step::Receive)]);
     let returning = after(&received, &[(ALICE, send_back(&[("mug", 1)]))]);
     let mut expired = placed.copy();
     expired.pass(3 * DAY);
+
     vec![
         (Disputed, after(&shipped, &[(ALICE, object())])),
         (Disputed, after(&returning, &[(TEA, object())])),
@@ -106,6 +110,7 @@ fn every_step_is_tried_in_every_state_by_every_role() {
         ),
         (rate("mug", 4), vec![(Closed, buyer, Closed)]),
     ];
+
     for (state, base) in every_state() {
         assert_eq!(base.order(1).order.state, state);
         for (next, rules) in &allowed {
@@ -119,6 +124,7 @@ fn every_step_is_tried_in_every_state_by_every_role() {
                     None if is_party => (1708, state),
                     _ => (1707, state),
                 };
+
                 let mut chain = base.copy();
                 let code = chain.code(who, step(1, next.clone()));
                 assert_eq!(
@@ -150,6 +156,7 @@ fn every_open_state_has_its_deadline_and_default_outcome() {
                 continue;
             }
         };
+
         // Nothing that the council or the merchant does can keep the money in escrow.
         let deadline = chain.time() + days * DAY;
         chain.ok(
@@ -162,6 +169,7 @@ fn every_open_state_has_its_deadline_and_default_outcome() {
         );
         assert_eq!(chain.code(TEA, Mall::Unstake.body()), 1711);
         chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
+
         chain.pass_until(deadline - 1);
         assert_eq!((chain.order(1).order.state, chain.escrow()), (state, TOTAL));
         chain.pass(1);
@@ -169,6 +177,7 @@ fn every_open_state_has_its_deadline_and_default_outcome() {
             (chain.order(1).order.state, chain.has(ALICE, POINT)),
             (next, FUNDS - TOTAL + refunded)
         );
+
         chain.pass(7 * DAY);
         assert_eq!((chain.escrow(), chain.has(ALICE, asset(TEA))), (0, 0));
         chain.ok(TEA, Mall::Unstake.body());
@@ -180,11 +189,13 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
     let (_, mut chain) = every_state().pop().unwrap();
     let before = chain.has(TEA, POINT);
     let income = chain.held(&income_account(), POINT);
+
     chain.ok(FINANCE, step(1, Step::Refund { restock: false }));
     let closing = chain.by(ALICE, step(1, Step::Close));
     let Outcome::Done(receipt) = chain.run(vec![closing.clone()]).outcomes.remove(0) else {
         panic!()
     };
+
     // 2% and 5% of 3.505 POINT, rounded down.
     assert_eq!(chain.held(&income_account(), POINT) - income, 701);
     assert_eq!(
@@ -204,6 +215,7 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
         viewer(REFERRER).sight(Some(&closing.unsigned), Some(&receipt)),
         Sight::OwnPart
     );
+
     for (who, may) in [
         (ALICE, true),
         (TEA, true),
@@ -230,6 +242,7 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
         0,
         "the open statement is public"
     );
+
     let pending: Vec<Line> = chain.ask("settlement", json!({ "sales": account(TEA) }));
     chain.pass(30 * DAY);
     let period = chain.closed(TEA, 1).unwrap().period;
@@ -238,6 +251,7 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
         [45_050, -10_000, -701, -1752, -32_597]
     );
     assert_eq!((&period.lines[1..], period.net()), (&pending[..], 0));
+
     chain.pass(30 * DAY);
     assert_eq!(chain.closed(TEA, 2).unwrap().period.lines, []);
 }
@@ -246,6 +260,7 @@ fn closing_divides_the_payment_and_adds_to_the_statement() {
 fn one_of_a_hundred_buyers_gets_the_last_item() {
     let mut chain = Chain::with_shops();
     chain.ok(TEA, list(TEA, vec![product("last", 1, 1)]));
+
     let all = chain
         .new_buyers(100)
         .map(|who| chain.by(who, order(purchase(&[("last", 1)]))))
@@ -289,6 +304,7 @@ fn an_order_converts_points_and_keeps_to_the_buyers_limits() {
         reference: "r".into(),
         ..purchase(&[("mug", 1)])
     };
+
     for (flawed, code) in [
         (
             Purchase {
@@ -360,6 +376,7 @@ fn an_order_converts_points_and_keeps_to_the_buyers_limits() {
             "{flawed:?}"
         );
     }
+
     chain.ok(
         REFERRER,
         order(Purchase {
@@ -375,6 +392,7 @@ fn an_order_converts_points_and_keeps_to_the_buyers_limits() {
             ..valid.clone()
         }),
     );
+
     assert_eq!(
         chain.code(
             REFERRER,
@@ -401,10 +419,12 @@ fn nobody_decides_on_an_order_in_which_they_have_an_interest() {
     [ARBITER, TILL]
         .into_iter()
         .for_each(|who| chain.ok(GATEWAY, attest(who, FUNDS, &who.to_string())));
+
     assert_eq!(
         chain.code(TEA, order(purchase(&[("mug", 1)]))),
         Code::OutOfBounds as u16
     );
+
     for (id, buyer, referrer) in [(1, ARBITER, None), (2, TILL, Some(account(ARBITER)))] {
         chain.ok(
             buyer,
@@ -414,6 +434,7 @@ fn nobody_decides_on_an_order_in_which_they_have_an_interest() {
             }),
         );
         assert_eq!(chain.code(buyer, step(id, Step::Accept)), 1707);
+
         chain.fulfil(id);
         chain.ok(buyer, step(id, object()));
         assert_eq!(chain.code(ARBITER, step(id, ruling(1, 0))), 1707);
@@ -452,6 +473,7 @@ fn on_a_restricted_chain_only_placing_an_order_needs_a_permit() {
         .body(),
     );
     chain.epoch = Epoch(chain.epoch.0 + 1);
+
     assert_eq!(chain.code(ALICE, order(purchase(&[("mug", 1)]))), 7);
     [Step::Receive, object(), Step::Close, rate("mug", 1)]
         .into_iter()
@@ -470,6 +492,7 @@ fn late_step_is_rejected_before_the_expiry_runs() {
             .collect();
         chain.run(all);
     }
+
     chain.now += 3 * DAY;
     assert_eq!(
         (
@@ -478,6 +501,7 @@ fn late_step_is_rejected_before_the_expiry_runs() {
         ),
         (1708, Placed)
     );
+
     chain.pass(1);
     assert_eq!((chain.escrow(), chain.stock("pin").available), (0, 300));
 }
@@ -488,6 +512,8 @@ fn the_longest_order_fits_a_transaction_and_reaches_every_default_outcome() {
     run_the_longest_order(Chain::with_shops(), |_, _| {});
 }
 
+/// Takes an order with the maximum number of lines through its steps and deadlines. Calls `prepare`
+/// with each batch of SKUs before the order is placed.
 pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[String])) {
     let skus = Vec::from_iter((0..mall::MAX_LINES).map(|number| format!("{number:032}")));
     let costly = |sku: &String| {
@@ -504,6 +530,7 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
     listings.into_iter().for_each(|body| chain.ok(TEA, body));
     skus.chunks(mall::MAX_BATCH)
         .for_each(|some| prepare(&mut chain, some));
+
     let lines = |quantity| Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), quantity)));
     let longest = order(Purchase {
         reference: "r".repeat(128),
@@ -512,9 +539,11 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
     });
     assert!(encode(&chain.by(ALICE, longest.clone())).len() < wmall_ledger::MAX_TRANSACTION - 1024);
     chain.ok(ALICE, longest);
+
     let mut expired = chain.copy();
     expired.pass(3 * DAY);
     assert_eq!(expired.order(1).order.state, Expired);
+
     chain.fulfil(1);
     for (who, next) in [
         (ALICE, Step::Receive),
@@ -523,6 +552,7 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
     ] {
         chain.ok(who, step(1, next));
     }
+
     chain.ok(ALICE, step(1, send_back(&lines(1))));
     chain.ok(TEA, step(1, object()));
     [14, 7].into_iter().for_each(|days| chain.pass(days * DAY));
@@ -530,6 +560,7 @@ pub(crate) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[
         (chain.order(1).order.state, chain.order(1).order.refunded),
         (Closed, 2800)
     );
+
     assert_eq!(
         chain.code(ALICE, order(purchase(&[("mug", 1); 1401]))),
         Code::OutOfBounds as u16

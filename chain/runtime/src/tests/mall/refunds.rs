@@ -76,6 +76,7 @@ fn refunds_repeat_before_shipping_and_after_closing() {
 
     chain.ok(ALICE, step(1, Step::Close));
     assert_eq!(chain.has(ALICE, asset(TEA)), 105);
+
     let once = Refund {
         reference: "broken".into(),
         ..of_lines(&[("mug", 1)])
@@ -178,6 +179,7 @@ fn shop_chooses_whether_it_pays_uninvited_referrers() {
             ..purchase(&[("mug", 1)])
         })
     };
+
     chain.ok(ALICE, referred());
     chain.ok(
         TEA,
@@ -187,6 +189,7 @@ fn shop_chooses_whether_it_pays_uninvited_referrers() {
         }),
     );
     chain.ok(ALICE, referred());
+
     chain.ok(
         ALICE,
         crate::growth::Act::Accept {
@@ -221,6 +224,7 @@ fn bill_is_refunded_in_what_was_paid() {
             }
             .body()
         };
+
         chain.fails(staff, give_back(of_amount(30)), "bill_unpaid");
         chain.ok(
             ALICE,
@@ -246,6 +250,7 @@ fn refund_takes_nothing_from_the_buyer_or_the_stock() {
     let mut chain = latest();
     (0..2).for_each(|_| chain.ok(ALICE, order(purchase(&[("mug", 2)]))));
     chain.fulfil(1);
+
     for units in [0, 19_999] {
         let cheap = Refund {
             units: Some(units),

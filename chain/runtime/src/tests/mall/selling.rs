@@ -80,7 +80,8 @@ fn invited_by(referrer: u8) -> Body {
 }
 
 impl Chain {
-    /// `TEA` shares its sales with a provider, and the beneficiaries have WMALL.
+    /// Returns a chain on which `TEA` shares its sales with a data provider, and the `FUNDERS` have
+    /// WMALL.
     fn selling() -> Self {
         let mut chain = Self::with_shops().upgraded();
         chain.ok(COUNCIL, admit(PROVIDER, Role::Holder));
@@ -93,6 +94,7 @@ impl Chain {
             }
             .body(),
         );
+
         let outputs = FUNDERS
             .map(|(who, _)| (account(who), 100_000 * ONE_WMALL))
             .into();
@@ -107,7 +109,7 @@ impl Chain {
         chain
     }
 
-    /// Has each of these buyers order and keep its goods, in four blocks.
+    /// Places, accepts, ships and closes an order for each buyer, with one block per step.
     fn sell_to(&mut self, all: impl Iterator<Item = (u8, Vec<(&'static str, u32)>)>) {
         let all = Vec::from_iter(all);
         let placed = all
@@ -115,6 +117,7 @@ impl Chain {
             .map(|(who, lines)| self.by(*who, order(purchase(lines))))
             .collect();
         self.run(placed);
+
         let id = |who| {
             self.mall::<Vec<mall::Order>>(Query::Purchases {
                 buyer: account(who),
@@ -123,6 +126,7 @@ impl Chain {
                 .id
         };
         let orders = Vec::from_iter(all.iter().map(|(who, _)| (*who, id(*who))));
+
         for next in [Step::Accept, ship()] {
             let first = self.by(TEA, open_shop()).unsigned;
             let steps = orders.iter().zip(first.nonce..).map(|((_, id), nonce)| {
@@ -137,6 +141,7 @@ impl Chain {
             });
             self.run(steps.collect());
         }
+
         let closed = orders
             .iter()
             .map(|(who, id)| self.by(*who, step(*id, Step::Close)))
@@ -157,6 +162,7 @@ impl Chain {
         self.ask("growth", json!({ "account": account(who) }))
     }
 
+    /// Returns the sum of the lines under `heading` in all of an account's statements.
     fn stated(&self, who: u8, heading: Heading) -> u64 {
         let lines = self
             .contributor(who)
@@ -181,6 +187,7 @@ fn the_longest_order_fits_with_a_location_sale_prices_and_a_provider() {
             ..Policy::default()
         }),
     );
+
     super::orders::run_the_longest_order(chain, |chain, skus| {
         chain.ok(
             TEA,
@@ -190,6 +197,7 @@ fn the_longest_order_fits_with_a_location_sale_prices_and_a_provider() {
                 &Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), 9))),
             ),
         );
+
         let markdowns = skus
             .iter()
             .map(|sku| Markdown {
@@ -222,6 +230,7 @@ fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
         per_buyer: None,
     };
     chain.ok(ALICE, order(purchase(&[("mug", 1)])));
+
     for act in [
         Mall::SetPolicy {
             merchant,
@@ -256,6 +265,7 @@ fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
             [false, false, true]
         );
     }
+
     chain.fails(
         TEA,
         inventory("attic", Movement::Receipt, &[("mug", 1)]),
@@ -274,6 +284,7 @@ fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
         chain.code(ALICE, inventory("", Movement::Receipt, &[("mug", 1)])),
         0
     );
+
     chain.ok(
         TEA,
         policy(Policy {
@@ -291,6 +302,7 @@ fn only_the_merchant_and_its_finance_staff_change_how_it_sells() {
         inventory("attic", Movement::MoveTo(String::new()), &[("mug", 2)]),
     );
     chain.ok(TILL, inventory("", Movement::Count, &[("mug", 7)]));
+
     let records: Vec<StockRecord> = chain.mall(Query::StockRecords {
         merchant,
         before: None,
@@ -331,6 +343,7 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
             ..Policy::default()
         })
     };
+
     let mut limited = product("rare", 100, 9);
     limited.variants[0].limit = Some(1);
     chain.ok(TEA, list(TEA, vec![limited]));
@@ -371,12 +384,14 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
     [BOB, NOODLE]
         .into_iter()
         .for_each(|who| chain.fails(who, buy("mug"), "not_verified"));
+
     let mut later = chain.copy();
     later.pass(7 * DAY);
     later.fails(ALICE, buy("mug"), "not_verified");
 
     chain.ok(TEA, verify(true));
     chain.fails(ALICE, buy("mug"), "not_verified");
+
     let (secret, request) = credential::request().unwrap();
     let header = header(&chain.id.0.0, &issuer);
     let messages = Vec::from_iter(
@@ -392,6 +407,7 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
         signature,
         secret,
     };
+
     let context = purpose.context(&chain.id.0.0);
     let enrol = |chain: &mut Chain, who| {
         let show = |binding: &_| held.show(binding, &context, &[0, 1]);
@@ -409,12 +425,14 @@ fn limits_and_blocks_of_verified_buyers_hold_against_extra_accounts() {
         crate::add_proof(&mut unsigned, |binding| Ok(show(binding)?.1)).unwrap();
         assert_eq!(chain.one(signed(unsigned, &[who])).unwrap().0, 0);
     };
+
     enrol(&mut chain, ALICE);
     chain.ok(ALICE, buy("rare"));
     enrol(&mut chain, BOB);
     chain.fails(BOB, buy("rare"), "buyer_limit");
     chain.ok(ALICE, step(2, Step::Cancel));
     chain.ok(BOB, buy("rare"));
+
     chain.ok(
         TEA,
         Mall::Block {
@@ -434,10 +452,12 @@ fn ratings_count_earlier_orders_once_and_follow_the_formula() {
     chain.buy_and_close(ALICE, &[("mug", 1)]);
     chain.ok(ALICE, order(purchase(&[("mug", 1)])));
     chain.ok(TEA, step(2, Step::Accept));
+
     let mut chain = chain.upgraded();
     chain.pass(31 * DAY);
     chain.ok(TEA, award(TEA, "large", wallet(BOB), 100_000));
     chain.pass(31 * DAY);
+
     let customers = |chain: &Chain| {
         chain.mall::<Vec<ShopCustomer>>(Query::Customers {
             merchant: account(TEA),
@@ -451,6 +471,7 @@ fn ratings_count_earlier_orders_once_and_follow_the_formula() {
         (alice.orders, alice.spent, alice.score),
         (2, 10_000, 100 * 6 / 11)
     );
+
     let CreditRating {
         score,
         conduct,
@@ -467,6 +488,7 @@ fn ratings_count_earlier_orders_once_and_follow_the_formula() {
         [1; 4]
     );
     assert_eq!(score, 100 * (5 + 2) / (10 + 2 + 2 + 5));
+
     chain.pass(400 * DAY);
     assert_eq!(customers(&chain), []);
 }
@@ -487,9 +509,11 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
             ],
         )
     };
+
     chain.new_buyers(20);
     chain.sell_to((100..119).map(basket));
     assert_eq!(chain.provider_reports(), []);
+
     chain.sell_to(
         [
             (119, vec![("mug", 1), ("cup", 2)]),
@@ -499,6 +523,7 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
     );
     chain.ok(TEA, Mall::ShareSales { provider: None }.body());
     chain.buy_and_close(ALICE, &[("oolong", 1), ("mug", 1)]);
+
     let until_ms = chain.provider_reports()[0].until_ms;
     chain.fails(NOODLE, buy_report(until_ms, Detail::Market), "no_report");
     chain.pass_until(until_ms);
@@ -516,6 +541,7 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
             row.units
         )))))
     };
+
     chain.ok(NOODLE, buy_report(until_ms, Detail::Category));
     assert_eq!(
         rows(&chain, Detail::Market),
@@ -526,6 +552,7 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
         Some(json!([["Gifts", null, 60]]))
     );
     assert_eq!(rows(&chain, Detail::Product), None);
+
     chain.ok(NOODLE, buy_report(until_ms, Detail::Product));
     assert_eq!(
         rows(&chain, Detail::Product),
@@ -538,6 +565,7 @@ fn no_difference_between_the_levels_of_a_report_has_fewer_than_20_buyers() {
         ],
         [19_600; 2]
     );
+
     chain.pass(440 * DAY);
     assert_eq!(
         (chain.provider_reports(), rows(&chain, Detail::Market)),
@@ -556,6 +584,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
         half_life_ms: 999 * DAY,
         price: TICK,
     };
+
     chain.fails(TEA, Growth::Start(campaign).body(), "not_council");
     chain.ok(COUNCIL, Growth::Start(campaign).body());
     FUNDERS.into_iter().for_each(|(who, pool)| {
@@ -569,6 +598,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
             .body(),
         )
     });
+
     chain.ok(COUNCIL, admit(REFERRER, Role::Community));
     chain.ok(
         TEA,
@@ -578,6 +608,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
         .body(),
     );
     chain.ok(ALICE, invited_by(BOB));
+
     let earned =
         |chain: &Chain| [TEA, ALICE, BOB, REFERRER].map(|who| chain.contributor(who).claimable);
     for ticks in [1, 50] {
@@ -594,6 +625,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
             }),
         );
         chain.pass(MINUTE);
+
         let before: u64 = earned(&chain).iter().sum();
         let id = chain.buy_and_close(ALICE, &[("pot", 5)]);
         let fee = chain.order(id).order.payout.unwrap().fee;
@@ -603,6 +635,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
             (fee * 13 / 100..fee * 15 / 100).contains(&reward),
             "{reward} of {fee}"
         );
+
         chain.pass(2 * DAY);
         let overview: crate::growth::GrowthOverview =
             chain.ask("growth", json!({ "overview": { "at_ms": chain.time() } }));
@@ -612,6 +645,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
             "the price stays, and one fee is hidden"
         );
     }
+
     assert!(!earned(&chain).contains(&0));
     assert_eq!(
         [
@@ -620,6 +654,7 @@ fn trading_with_oneself_loses_even_if_the_market_price_rises() {
         ],
         [510; 2]
     );
+
     chain.ok(NOODLE, set_mode(NOODLE, FeeMode::Spread));
     chain.ok(BOB, buy(NOODLE, 10_000));
     assert!(

@@ -11,7 +11,8 @@ fn named(code: &str, name: &str, category: &str) -> Listing {
 }
 
 impl Chain {
-    /// Returns the codes on all pages of a search. Paid places have an asterisk.
+    /// Returns the product codes on all pages of a search. Advertised products are marked with an
+    /// asterisk.
     fn find(&self, mut search: Search) -> Vec<String> {
         let mut codes = Vec::new();
         loop {
@@ -24,6 +25,7 @@ impl Chain {
                     .into_iter()
                     .map(|offer| offer.product.details.code + offer.bid.map_or("", |_| "*")),
             );
+
             if next.is_none() {
                 return codes;
             }
@@ -62,6 +64,7 @@ fn only_the_right_keys_change_a_shop() {
         change: StockChange::Add(1),
         reference: "r".into(),
     };
+
     for (body, may) in [
         (open_shop(), &[TEA, NOODLE][..]),
         (Mall::Unstake.body(), &[TEA, NOODLE]),
@@ -92,6 +95,7 @@ fn only_the_right_keys_change_a_shop() {
 fn a_listing_updates_a_product_and_keeps_its_other_variants() {
     let mut chain = Chain::with_shops();
     chain.ok(ALICE, order(purchase(&[("mug", 3)])));
+
     let mut large = named("mug", "Mug", "Kitchen");
     large.variants[0].sku = "mug-xl".into();
     large.details.return_days = 30;
@@ -104,6 +108,7 @@ fn a_listing_updates_a_product_and_keeps_its_other_variants() {
         }),
     );
     assert_eq!(chain.order(1).lines[0].return_days, 7);
+
     chain.ok(TEA, list(TEA, vec![product("mug", 5, 6)]));
     assert_eq!(
         chain.stock("mug"),
@@ -127,6 +132,7 @@ fn a_listing_updates_a_product_and_keeps_its_other_variants() {
     );
     chain.ok(TEA, list(TEA, vec![large]));
     assert_eq!(chain.stock("mug-xl").reserved, 1);
+
     for flawed in [
         product("", 1, 1),
         product("a\n", 1, 1),
@@ -158,6 +164,7 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
         };
         chain.ok(merchant, list(merchant, numbers.map(listing).collect()));
     }
+
     let codes = |holds: fn(&u32) -> bool| {
         Vec::from_iter((0..120).filter(holds).map(|number| format!("p{number}")))
     };
@@ -173,6 +180,7 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
         ),
         (0, 122)
     );
+
     let filtered = Search {
         text: "red".into(),
         category: Some("toys".into()),
@@ -183,6 +191,7 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
         chain.find(filtered),
         codes(|number| number % 6 == 2 && *number >= 60)
     );
+
     let categories = [("Gifts", 2), ("Home & Garden", 80), ("Toys", 40)];
     assert_eq!(
         chain.mall::<Vec<Category>>(Query::Categories),
@@ -203,6 +212,7 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
         assert_eq!(chain.code(ALICE, step(id, next)), code);
     }
     assert_eq!(chain.find_text("cup big red"), ["p30", "p60", "p90", "p0"]);
+
     chain.ok(NOODLE, Mall::Close.body());
     chain.ok(
         TEA,
@@ -238,6 +248,7 @@ fn chinese_words_are_found_and_auctioned_without_an_index_in_the_state() {
                 .collect(),
         ),
     );
+
     let mut chain = chain.upgraded();
     chain.ok(TEA, list(TEA, vec![named("green", long, "饮料")]));
     for (text, code) in [
@@ -250,12 +261,14 @@ fn chinese_words_are_found_and_auctioned_without_an_index_in_the_state() {
     ] {
         assert_eq!(chain.find_text(text), [code], "{text}");
     }
+
     let on = |keyword: &str| bid(TEA, &Target::Keyword(keyword.into()), "mug", ONE_WMALL);
     assert_eq!(chain.code(TEA, on("绿 茶")), Code::OutOfBounds as u16);
     chain.ok(TEA, on("绿茶"));
     chain.pass(7 * DAY);
     assert_eq!(chain.find_text("龙井绿茶"), ["mug*", "green"]);
     assert_eq!(chain.find_text("茶几"), ["table"]);
+
     let index = wmall_ledger::Table::<Position, ()>::new(17, "index");
     assert!(!chain.state.keys().any(|key| index.contains(key)));
 }
@@ -278,6 +291,7 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
         );
         let id = chain.buy_and_close(ALICE, &[("mug", 1)]);
         chain.ok(ALICE, step(id, rate("mug", 5)));
+
         let balances = |chain: &Chain| {
             [account(TEA), account(NOODLE), treasury()].map(|of| chain.held(&of, WMALL) as i64)
         };
@@ -290,6 +304,7 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
                     .map(|(now, before)| (now - before) / ONE_WMALL as i64),
             )
         };
+
         assert_eq!(
             chain.code(
                 TEA,
@@ -301,6 +316,7 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
             chain.code(TEA, bid(TEA, &keyword, "mug", ONE_WMALL - 1)),
             1712
         );
+
         chain.ok(TEA, bid(TEA, &keyword, "mug", 40 * ONE_WMALL));
         chain.ok(TEA, bid(TEA, &keyword, "mug", 95 * ONE_WMALL));
         assert_eq!(
@@ -321,13 +337,15 @@ fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
             (4 * DAY, 11 * DAY),
             "1970-01-05 was a Monday"
         );
+
         chain.pass_until(auction.from_ms);
         let paid = vec![-1, -95, if is_income { 96 } else { 0 }];
-        // 95 × 3.33 exceeds 100 × 3.00.
+        // Ads rank by bid times rating, and 95 × 3.33 exceeds 100 × 3.00.
         assert_eq!(
             (change(&chain), chain.find_text("mug").join(" ")),
             (paid.clone(), "mug* bowl* plain".into())
         );
+
         chain.pass_until(auction.until_ms);
         assert_eq!(change(&chain), if is_income { paid } else { vec![0; 3] });
         assert_eq!(
@@ -350,6 +368,7 @@ fn a_bid_below_the_price_setter_is_returned_immediately() {
     [deposit(BOB, REQUIRED), create_points("BOB", 0), open_shop()]
         .into_iter()
         .for_each(|body| chain.ok(BOB, body));
+
     for (who, whole) in [(BOB, 2), (NOODLE, 3), (TEA, 3)] {
         chain.ok(who, list(who, vec![product("ad", 1, 1)]));
         chain.ok(who, bid(who, &Target::Banner, "ad", whole * ONE_WMALL));
@@ -361,6 +380,7 @@ fn a_bid_below_the_price_setter_is_returned_immediately() {
         ),
         (9 * ONE_WMALL, 1712)
     );
+
     chain.pass(5 * DAY);
     let banners: Vec<mall::Offer> = chain.mall(Query::Banners {
         at_ms: chain.time(),
@@ -382,13 +402,15 @@ fn a_market_report_is_sold_after_its_period_and_hides_small_groups() {
             vec![named("kite", "Kite", "Toys"), named("hat", "Hat", "Hats")],
         ),
     );
+
     let buyers = chain.new_buyers(20);
     for who in buyers.clone().skip(1) {
         chain.buy_and_close(who, &[("kite", 2), ("hat", 1)]);
     }
-    // More orders of the same buyers do not make a group.
+    // A group's size counts distinct buyers, so a repeat order does not add to it.
     chain.buy_and_close(buyers.end - 1, &[("hat", 1)]);
     chain.buy_and_close(buyers.start, &[("kite", 1)]);
+
     let merchant = account(NOODLE);
     let until_ms = 4 * DAY;
     let buy = |limit| {
@@ -402,6 +424,7 @@ fn a_market_report_is_sold_after_its_period_and_hides_small_groups() {
     let read =
         |chain: &Chain| chain.mall::<Option<Vec<Group>>>(Query::Report { merchant, until_ms });
     assert_eq!(chain.code(NOODLE, buy(u64::MAX)), 1713);
+
     chain.pass_until(until_ms);
     let offered: Vec<Report> = chain.mall(Query::Reports {
         merchant,
@@ -411,6 +434,7 @@ fn a_market_report_is_sold_after_its_period_and_hides_small_groups() {
         (offered.len(), offered[0].price, read(&chain)),
         (1, 500_000, None)
     );
+
     let before = chain.has(NOODLE, POINT);
     assert_eq!(
         [499_999, 500_000, 500_000].map(|limit| chain.code(NOODLE, buy(limit))),

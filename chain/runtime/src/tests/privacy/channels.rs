@@ -1,4 +1,5 @@
-//! Two chains with relays that lose, repeat and forge proofs, against a plain model.
+//! Compares a bridge between two chains with a simple model, while relays lose, repeat and forge
+//! proofs.
 
 use wmall_ledger::{CertifiedCheckpoint, Position, Reader, council};
 use wmall_rbft::Time;
@@ -39,6 +40,7 @@ fn decide(chain: &mut Chain, body: Body) -> u16 {
         .filter(|who| keys.keys.contains(&public(*who)))
         .take(keys.threshold.into())
         .collect();
+
     chain
         .one(chain.next(council(), 0, &members, body))
         .unwrap()
@@ -53,6 +55,7 @@ fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
         side,
     }
     .body();
+
     assert_eq!(
         [
             chain.send(1, connect.clone()),
@@ -65,6 +68,7 @@ fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
     }
 }
 
+/// Returns a chain under protocol 3. Each `number` gives a different chain id.
 pub(crate) fn other(number: u64) -> Chain {
     Chain::of(&Genesis {
         time: Time(NOW - number),
@@ -110,6 +114,7 @@ fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
             decimals: 2,
         },
     );
+
     assert_eq!(
         [
             main.send(1, send(third.id, 1, 500, 999)),
@@ -117,6 +122,7 @@ fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
         ],
         [0, 0]
     );
+
     let sent = Snapshot::of(&mut main, &VALIDATORS);
     let peer = main.id.0.0;
     let claim = |id: u64| {
@@ -132,6 +138,7 @@ fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
         [1801, 0],
         "the first is for another chain"
     );
+
     assert_eq!(side.send(1, send(main.id, 1, 10, 999)), 0);
     let mut transfer = Reader(&side.state)
         .get(&OUTBOX, &Position(0))
@@ -140,6 +147,7 @@ fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
     transfer.units = 11;
     side.state
         .insert(OUTBOX.key(&Position(0)), encode(&transfer));
+
     let proof = Snapshot::of(&mut side, &VALIDATORS).proof(&OUTBOX.key(&Position(0)));
     assert_eq!(
         main.send(
@@ -160,6 +168,7 @@ fn retired_validators_are_no_longer_trusted() {
     let [mut main, mut side] = connected();
     assert_eq!(main.send(1, send(side.id, 1, 10, 999)), 0);
     let old = Snapshot::of(&mut main, &VALIDATORS);
+
     let peer = main.id.0.0;
     let next = [30, 31, 32, 33];
     let endorsed = |change: &dyn Fn(&mut wmall_ledger::Checkpoint), by: &[u8]| {
@@ -183,6 +192,7 @@ fn retired_validators_are_no_longer_trusted() {
         },
         &next,
     );
+
     let follow = |end: &Snapshot| {
         Act::Follow {
             peer,
@@ -198,6 +208,7 @@ fn retired_validators_are_no_longer_trusted() {
         }
         .body()
     };
+
     let steps = [
         claim(&new),
         follow(&old),
@@ -234,9 +245,11 @@ proptest! {
         let mut balances = [[1000u64; 3], [0; 3]];
 let mut sent = [Vec::<Sent>::new(), Vec::new()];
         let mut snapshots = chains.each_mut().map(|chain| vec![Snapshot::of(chain, &VALIDATORS)]);
+
         for (here, kind, who, units, pick) in steps {
             let there = 1 - here;
 let ids = chains.each_ref().map(|chain| chain.id);
+
             // Most proofs are fresh, some are old, and some are signed by the wrong keys or are for another key.
             snapshots[there].push(Snapshot::of(&mut chains[there], &VALIDATORS));
             let forged = Snapshot::of(&mut chains[there], &[30, 31, 32, 33]);
@@ -249,6 +262,7 @@ let ids = chains.each_ref().map(|chain| chain.id);
                 }
                 (proof, units % 7 != 0 && units % 11 != 0)
             };
+
             let chain = &mut chains[here];
             let now = chain.now + chain.sequence + 1;
             let recent = |count: usize| count.saturating_sub(1 + pick % 3);
@@ -288,6 +302,7 @@ let timeout_ms = 2 + 3 * pick as u64;
                     }
                 }
             }
+
             let held = |at: usize, who: u8| Reader(&chains[at].state).holding(&account(who), ASSETS[at]).unwrap().map_or(0, |held| held.balance);
             prop_assert_eq!([0, 1].map(|at| [0, 1, 2].map(|who| held(at, who))), balances);
             let in_flight: u64 = sent.iter().flatten().filter(|one| !one.is_claimed && !one.is_settled).map(|one| one.units).sum();
@@ -301,6 +316,7 @@ let timeout_ms = 2 + 3 * pick as u64;
 #[test]
 fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
     use crate::channels::BOUND_OUTBOX;
+
     let [mut main, mut side] = [0, 1].map(|age| {
         Chain::of(&Genesis {
             version: Genesis::version_for(4),
@@ -323,6 +339,7 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
         }
         .body()
     };
+
     assert_eq!(
         decide(
             &mut main,
@@ -337,6 +354,7 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
         0
     );
     assert_eq!(main.send(1, send(side.id, 2, 10, 999)), 0);
+
     let claim = |main: &mut Chain| {
         Act::Claim {
             peer: main.id.0.0,
@@ -357,6 +375,7 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
             [0, code]
         );
     }
+
     assert_eq!(
         decide(&mut side, vouchers(AssetId(7), "AGAIN")),
         18,
@@ -376,6 +395,7 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
         ),
         0
     );
+
     assert_eq!(
         [
             side.send(9, claim(&mut main)),
@@ -383,6 +403,7 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
         ],
         [1802, 0]
     );
+
     let proven = Snapshot::of(&mut side, &VALIDATORS);
     let proof = encode(&vec![proven.proof(&CLAIMED.key(&(main.id.0.0, 0)))]);
     assert_eq!(main.send(9, Act::Settle { id: 0, proof }.body()), 18);
@@ -401,6 +422,7 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
         ),
         0
     );
+
     assert_eq!(
         main.send(
             9,
@@ -413,6 +435,7 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
         ),
         0
     );
+
     let proof = Snapshot::of(&mut main, &VALIDATORS).proof(&CLAIMED.key(&(side.id.0.0, 0)));
     assert_eq!(side.send(9, Act::Settle { id: 0, proof }.body()), 0);
     assert_eq!([1, 2].map(|who| main.balance(&account(who))), [990, 1010]);

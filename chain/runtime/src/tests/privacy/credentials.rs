@@ -33,6 +33,7 @@ fn certified(
         .into_iter()
         .flatten(),
     );
+
     let signature = key.sign(request, &header, &messages).unwrap();
     Credential {
         issuer_key: key.public(),
@@ -64,6 +65,7 @@ fn enrolment(
         proof: Vec::new(),
     };
     change(&mut enrol);
+
     let mut unsigned = chain
         .next(account(session), 0, &[session], Act::Enrol(enrol).body())
         .unsigned;
@@ -90,6 +92,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         attributes: vec!["level".into(), "region".into()],
     };
     assert_eq!(chain.send(0, Act::Found(issuer).body()), 0);
+
     let apply = Act::Apply {
         issuer: account(0),
         request: alice.1.clone(),
@@ -101,6 +104,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         [0, 2001],
         "a second secret would be a second vote"
     );
+
     let certify = |week| {
         let values = vec!["gold".into(), "north".into()];
         Act::Certify {
@@ -121,6 +125,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         ],
         [0, 18, 2000]
     );
+
     let terms = PurposeTerms {
         issuer: account(0),
         requires: vec![Some("gold".into()), None],
@@ -145,6 +150,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
             0
         );
     }
+
     let gold = certified(&chain, &alice, 0, "gold");
     let iron = certified(&chain, &bob, 0, "iron");
     let forged = certified(&chain, &bob, 9, "gold");
@@ -156,6 +162,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         }
         .body()
     };
+
     assert_eq!(
         [
             enrol(&mut chain, 10, &iron, |_| ()),
@@ -172,6 +179,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         enrol(&mut chain, 10, &gold, |enrol| enrol.purpose = poll("other")),
         bad_proof
     );
+
     let stolen = Unsigned {
         sender: account(11),
         nonce: 0,
@@ -188,6 +196,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         ],
         [2005, 0, 0, 2006]
     );
+
     let pay = || {
         Act::Pay {
             purpose: poll("menu"),
@@ -206,6 +215,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         ],
         [0, 0, 2006, 2005]
     );
+
     chain.now = end_of_week(0);
     let renewed = certified(&chain, &alice, 0, "gold");
     assert_eq!(
@@ -217,6 +227,7 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
         ],
         [2005, 2004, 0, 2006]
     );
+
     chain.now = end_of_week(1);
     assert_eq!(chain.send(11, vote()), 2003);
     let purpose = Reader(&chain.state)

@@ -28,11 +28,13 @@ fn only_members_commit_and_a_purge_keeps_the_commitment() {
         collection: collection(),
         id,
     };
+
     assert_eq!(
         chain.send(1, Act::Register { key: [0; 32] }.body()),
         Code::OutOfBounds as u16
     );
     (1..4).for_each(|who| register(&mut chain, who));
+
     let steps = [
         (1, &create, 0),
         (2, &create, 1903),
@@ -53,6 +55,7 @@ fn only_members_commit_and_a_purge_keeps_the_commitment() {
     steps.iter().for_each(|(who, act, code)| {
         assert_eq!(chain.send(*who, act.body()), *code, "{who}: {act:?}")
     });
+
     let record = Reader(&chain.state)
         .get(&RECORDS, &record_position(0, &id))
         .unwrap()

@@ -8,6 +8,7 @@ use crate::tests::*;
 
 const BAD_PROOF: u16 = Fault::BadProof as u16;
 
+/// Returns the genesis of a chain that starts at protocol 3.
 pub(crate) fn third(fees: FeeRule) -> Genesis {
     Genesis {
         version: Genesis::version_for(3),
@@ -28,6 +29,7 @@ pub(crate) fn register(chain: &mut Chain, who: u8) {
 fn enabled(fees: FeeRule) -> Chain {
     let mut chain = Chain::of(&third(fees));
     (0..4).for_each(|who| register(&mut chain, who));
+
     let enable = Act::Enable {
         asset: POINTS,
         auditor: None,
@@ -47,6 +49,8 @@ pub(crate) fn opening(units: u64, seed: u64) -> Opening {
     }
 }
 
+/// Builds a `Move` without its range proof. `spend` pairs note ids with openings, and `outputs`
+/// pairs owners with openings.
 pub(crate) fn action(
     spend: &[(u64, Opening)],
     (shield, unshield): (u64, u64),
@@ -60,6 +64,7 @@ pub(crate) fn action(
     };
     let inputs = Vec::from_iter(spend.iter().map(|one| one.1));
     let openings = Vec::from_iter(outputs.iter().map(|one| one.1));
+
     Move {
         asset: POINTS,
         spend: spend.iter().map(|(id, _)| *id).collect(),
@@ -81,6 +86,7 @@ fn proven(chain: &Chain, by: &[u8], action: Move, outputs: &[(u8, Opening)]) -> 
             .next(account(by[0]), 0, by, Act::Move(action).body())
             .unsigned
     };
+
     let openings = Vec::from_iter(outputs.iter().map(|one| one.1));
     crate::add_proof(&mut unsigned, |binding| {
         amount::prove(binding, &openings, [0; 32])
@@ -112,6 +118,7 @@ fn forged_actions_change_nothing() {
     let mut chain = enabled(FeeRule::FREE);
     let note = opening(100, 0);
     assert_eq!(send(&mut chain, 1, &[], (100, 0), &[(1, note)]), 0);
+
     let pay = [(2, opening(60, 1)), (1, opening(40, 2))];
     assert_eq!(
         send(&mut chain, 1, &[(0, note), (0, note)], (0, 100), &pay),
@@ -155,6 +162,7 @@ fn forged_actions_change_nothing() {
         change(&mut unsigned);
         assert_eq!(chain.one(signed(unsigned, &[1])), Ok((BAD_PROOF, 0)));
     }
+
     let good = proven(&chain, &[1], action(&[(0, note)], (0, 0), &pay), &pay);
     assert_eq!(
         [chain.one(good.clone()), chain.one(good)],
@@ -165,6 +173,7 @@ fn forged_actions_change_nothing() {
         2101,
         "a note spent again"
     );
+
     assert_eq!(
         (
             send(&mut chain, 2, &[(1, pay[0].1)], (0, 60), &[]),
@@ -197,6 +206,7 @@ fn forged_proof_cannot_overdraw_the_pool() {
         ),
         Ok((0, 0))
     );
+
     let (at, mut note) = Reader(&chain.state)
         .scan(&NOTES, 0..=u128::MAX, 1)
         .unwrap()
@@ -221,6 +231,7 @@ fn an_auditor_must_sign() {
         ),
         0
     );
+
     let mut audited = Move {
         auditor: Some(account(3)),
         ..action(&[], (5, 0), &outputs)
@@ -267,7 +278,9 @@ fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
     let mut chain = enabled(FeeRule::FREE);
     let junk = Act::Move(action(&[], (5, 0), &[outputs[0]; 4])).body();
     let fitting = u64::from(BLOCK_PROOF_WEIGHT / 64);
-    // Skipped transactions use up what is verified in advance, but keep no other out.
+
+    // Skipped transactions use up the budget for verifying proofs in advance, but do not keep other
+    // transactions out of the block.
     let skipped = (0..fitting).map(|ahead| chain.next(account(3), ahead + 1, &[3], junk.clone()));
     let good = proven(&chain, &[1], action(&[], (5, 0), &outputs), &outputs);
     let paying = (0..fitting).map(|ahead| chain.next(account(2), ahead, &[2], junk.clone()));
@@ -284,6 +297,7 @@ fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
         proposal: chain.parent,
         transactions,
     };
+
     let singly = |all: &[&Unsigned]| {
         assert_eq!(all.len() as u64, fitting);
         all.iter()
@@ -294,6 +308,7 @@ fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
         execute_with(&Modules, &chain.state, &block, &singly),
         execute(&Modules, &chain.state, &block)
     );
+
     let code = |outcome: &Outcome| match outcome {
         Outcome::Done(receipt) => Ok(receipt.code),
         Outcome::Skipped(_, why) => Err(*why),
@@ -325,6 +340,7 @@ proptest! {
 let mut public = [1000u64; 4];
         // Every note that was ever made, by id: its owner, its opening, and whether it is unspent.
         let mut notes: Vec<(u8, Opening, bool)> = Vec::new();
+
         for (seed, (who, to, picks, units, kind)) in (0..).step_by(2).zip(steps) {
             let is_picked = |(id, note): &(u64, &(u8, Opening, bool))| picks >> (id % 8) & 1 == 1 && (kind == 0 || note.0 == who && note.2);
             let spend: Vec<_> = (0..).zip(&notes).filter(is_picked).map(|(id, note)| (id, note.1)).take(16).collect();
@@ -334,12 +350,14 @@ let mut public = [1000u64; 4];
             let outputs = [(to, opening(paid, seed)), (who, opening(available - paid - unshield + u64::from(kind == 2), seed + 1))];
             let is_valid = kind != 2 && shield <= public[usize::from(who)]
                 && spend.iter().all(|(id, _)| matches!(notes[*id as usize], (owner, _, true) if owner == who));
+
             prop_assert_eq!(send(&mut chain, who, &spend, (shield, unshield), &outputs) == 0, is_valid);
             if is_valid {
                 spend.iter().for_each(|(id, _)| notes[*id as usize].2 = false);
                 notes.extend(outputs.map(|(owner, opening)| (owner, opening, true)));
                 public[usize::from(who)] = public[usize::from(who)] + unshield - shield;
             }
+
             let unspent = || (0..).zip(&notes).filter(|(_, note)| note.2);
             let stored = Reader(&chain.state).scan(&NOTES, 0..=u128::MAX, usize::MAX).unwrap();
             let stored = BTreeMap::from_iter(stored.into_iter().map(|(_, note)| (note.id, (note.output.owner, note.output.commitment))));

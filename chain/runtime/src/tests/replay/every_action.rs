@@ -1,4 +1,5 @@
-//! Random sequences of all actions in the registry, drawn from the recorded chains with other senders and numbers.
+//! Runs random sequences of all actions in the registry. The actions come from the recorded chains,
+//! with some senders and numbers changed.
 
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
@@ -11,12 +12,14 @@ fn any_sequence_of_actions_keeps_the_invariants() {
     let samples = samples();
     let open = Chain::with_shops().upgraded_to(wmall_ledger::NEWEST_PROTOCOL);
     let starts = [open.copy().with("ledger.restricted", 1), open];
+
     #[expect(
         clippy::disallowed_methods,
         reason = "the variable only sets the number of runs"
     )]
     let runs =
         std::env::var("WMALL_LEDGERS").map_or(12, |count| count.parse::<usize>().unwrap() / 100);
+
     for seed in 0..runs {
         let mut random = TestRng::from_seed(
             RngAlgorithm::ChaCha,
@@ -25,6 +28,7 @@ fn any_sequence_of_actions_keeps_the_invariants() {
         let mut below = |count: usize| random.next_u32() as usize % count;
         let mut chain = starts[seed % 2].copy();
         let mut succeeded = 0;
+
         for _ in 0..600 {
             let kind = &samples[below(samples.len())];
             let Unsigned {
@@ -41,12 +45,14 @@ fn any_sequence_of_actions_keeps_the_invariants() {
                     .find(|who| account(*who) == sender)
                     .unwrap_or(COUNCIL)
             };
+
             chain.now += [0, 0, 0, MINUTE, HOUR, 3 * DAY][below(6)];
             let sent = chain.by(who, body.clone());
             let done = chain.run_unchecked(&Modules, vec![sent]);
             succeeded += usize::from(
                 matches!(&done.outcomes[0], Outcome::Done(receipt) if receipt.code == 0),
             );
+
             let mut audited = chain.state.clone();
             audited.retain(|key, _| crate::is_audited(key));
             assert_eq!(
@@ -55,6 +61,7 @@ fn any_sequence_of_actions_keeps_the_invariants() {
                 "seed {seed}: {}",
                 crate::describe(&body)
             );
+
             let failed = Reader(&chain.state)
                 .get(&wmall_ledger::FAILED_ACTIONS, &())
                 .unwrap()
@@ -64,6 +71,7 @@ fn any_sequence_of_actions_keeps_the_invariants() {
                 "seed {seed}: only proposals may fail: {failed:?}"
             );
         }
+
         assert!(succeeded > 20, "seed {seed}: {succeeded}");
     }
 }

@@ -19,13 +19,14 @@ struct Golden {
     blocks: Vec<Vec<Transaction>>,
 }
 
-/// Executes a block, and starts the next epoch if one is due. Also returns the checkpoint digest if the block
-/// is at a boundary.
+/// Executes a block, and starts the next epoch if one is due. Also returns the checkpoint digest if
+/// the block ends a checkpoint interval.
 fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<String>) {
     let done = chain.run(transactions);
     let place = (state_root(&chain.state), chain.state.len() as u64);
     let checkpoint = Checkpoint::behind(&done.header, &chain.state, place).unwrap();
     let config = checkpoint.parameters.config();
+
     if done
         .change
         .as_ref()
@@ -33,6 +34,7 @@ fn step(chain: &mut Chain, transactions: Vec<Transaction>) -> (Executed, Option<
     {
         chain.epoch.0 += 1;
     }
+
     let is_due = done
         .header
         .sequence
@@ -49,6 +51,7 @@ fn replay(bytes: &[u8], expected: &str) -> Chain {
     let Golden { genesis, blocks } = decode(bytes).unwrap();
     let mut chain = Chain::of(&genesis);
     let mut found = Vec::new();
+
     for transactions in blocks {
         for transaction in &transactions {
             let checked = Transaction::check(&encode(transaction), &chain.id, &Zip215);
@@ -56,6 +59,7 @@ fn replay(bytes: &[u8], expected: &str) -> Chain {
         }
         found.extend(step(&mut chain, transactions).1);
     }
+
     assert_eq!(found, expected.lines().collect::<Vec<_>>());
     chain
 }
@@ -67,11 +71,13 @@ fn golden_chains_replay_to_the_same_checkpoints() {
         include_str!("../../../golden/checkpoints.txt"),
     );
     assert_eq!((chain.sequence, chain.epoch), (200, Epoch(2)));
+
     let acts = replay(
         include_bytes!("../../../golden/acts.bin"),
         include_str!("../../../golden/acts.txt"),
     );
     assert_eq!((acts.sequence, acts.epoch), (40, Epoch(0)));
+
     let second = replay(
         include_bytes!("../../../golden/protocol-2.bin"),
         include_str!("../../../golden/protocol-2.txt"),
@@ -100,9 +106,11 @@ fn manual_make_the_golden_chain() {
             .wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % sides
     };
+
     let mut nonces = BTreeMap::<AccountId, u64>::new();
     let mut blocks = Vec::new();
     let mut checkpoints = Vec::new();
+
     for sequence in 1..=200 {
         let mut next = nonces.clone();
         let mut transactions = Vec::new();
@@ -117,6 +125,7 @@ fn manual_make_the_golden_chain() {
             transactions.push(signed(unsigned, by));
             *nonce += 1;
         };
+
         for _ in 0..4 {
             let who = roll(10) as u8;
             let to = roll(12) as u8;
@@ -156,6 +165,7 @@ fn manual_make_the_golden_chain() {
             };
             add(account(who), None, &[who], body);
         }
+
         if sequence == 30 {
             let signer = Ed25519Signer(key(25));
             let joining = Ready::sign(
@@ -176,6 +186,7 @@ fn manual_make_the_golden_chain() {
                 .body(),
             );
         }
+
         if sequence == 31 {
             let fees = FeeRule {
                 asset: POINTS,
@@ -195,6 +206,7 @@ fn manual_make_the_golden_chain() {
                 Decision::Parameters(next).body(),
             );
         }
+
         if sequence == 110 {
             add(
                 account(25),
@@ -203,6 +215,7 @@ fn manual_make_the_golden_chain() {
                 Duty::Rejoin { nonce: Nonce(7) }.body(),
             );
         }
+
         blocks.push(transactions.clone());
         let (done, checkpoint) = step(&mut chain, transactions.clone());
         checkpoints.extend(checkpoint);
@@ -211,6 +224,7 @@ fn manual_make_the_golden_chain() {
             *nonces.entry(transaction.unsigned.sender).or_default() += u64::from(used);
         }
     }
+
     save(
         ["chain.bin", "checkpoints.txt"],
         &Golden { genesis, blocks },
@@ -246,6 +260,7 @@ fn manual_make_the_golden_chain_of_acts() {
     let mut blocks = Vec::new();
     let mut checkpoints = Vec::new();
     let mut duties = BTreeMap::<u8, u64>::new();
+
     for sequence in 1..=40u64 {
         let lane = ((sequence - 1) % 16) as u8;
         let at_ms = chain.now + sequence + 7;
@@ -262,6 +277,7 @@ fn manual_make_the_golden_chain_of_acts() {
             ..chain.act(1, (sequence - 1) / 16, later)
         };
         let mut transactions = vec![signed(units, &[1])];
+
         let mut tell = |who: u8, duty: Duty| {
             let nonce = duties.entry(who).or_default();
             transactions.push(signed(chain.act(who, *nonce, duty.body()), &[who]));
@@ -270,6 +286,7 @@ fn manual_make_the_golden_chain_of_acts() {
         if sequence.is_multiple_of(5) {
             tell(20, Duty::Address(format!("moved-{sequence}:7500")));
         }
+
         if sequence.is_multiple_of(13) {
             let vote = |digest: u8| {
                 let kind = VoteKind::Prepare;
@@ -291,6 +308,7 @@ fn manual_make_the_golden_chain_of_acts() {
             };
             tell(21, Duty::Evidence(evidence.encode()));
         }
+
         blocks.push(transactions.clone());
         let (done, checkpoint) = step(&mut chain, transactions);
         assert!(
@@ -300,6 +318,7 @@ fn manual_make_the_golden_chain_of_acts() {
         );
         checkpoints.extend(checkpoint);
     }
+
     assert!(chain.balance(&account(2)) > 1000, "units have come");
     save(
         ["acts.bin", "acts.txt"],
@@ -313,6 +332,7 @@ fn manual_make_the_golden_chain_of_acts() {
 #[ignore = "manual: writes the files that the test above reads"]
 fn manual_make_the_golden_chain_of_protocol_2() {
     use crate::issuers::Act as Issuer;
+
     let genesis = genesis(FeeRule {
         asset: POINTS,
         base: 1,
@@ -322,6 +342,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
     let mut chain = Chain::of(&genesis);
     let mut blocks = Vec::new();
     let mut checkpoints = Vec::new();
+
     for sequence in 1..=120u64 {
         let act = |who: u8| {
             let [to, units, kind, ..] = *blake3::hash(&[sequence as u8, who]).as_bytes();
@@ -342,6 +363,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             chain.next(account(who), 0, &[who], body)
         };
         let mut transactions: Vec<_> = (0..2).map(act).collect();
+
         let tea = AssetId(1);
         let open = crate::query(
             "payments",
@@ -365,6 +387,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
                 settle[sequence as usize % 3 - 1].body(),
             ));
         }
+
         let terms = wmall_ledger::AssetTerms {
             symbol: "TEA".into(),
             cap: Some(50),
@@ -426,6 +449,7 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             _ => None,
         };
         transactions.extend(of_issuer.map(|body| chain.next(account(5), 0, &[5], body)));
+
         let decision = match sequence {
             4 => Some(chain.upgrade(2, &[20, 21, 22])),
             5 => Some(chain.upgrade(2, &[20, 21, 22, 23])),
@@ -449,9 +473,11 @@ fn manual_make_the_golden_chain_of_protocol_2() {
             _ => None,
         };
         transactions.extend(decision.map(|act| chain.decision(&act)));
+
         blocks.push(transactions.clone());
         checkpoints.extend(step(&mut chain, transactions).1);
     }
+
     save(
         ["protocol-2.bin", "protocol-2.txt"],
         &Golden { genesis, blocks },

@@ -37,14 +37,15 @@ const RELEASED: [(u16, &str); 3] = [
         "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49",
     ),
 ];
-/// A case that needs more blocks than this is left out.
+/// A case is left out if covering it needs more than this many bytes of blocks.
 const MAX_BYTES_PER_CASE: usize = 24_000;
-/// The selection ends before the file reaches the repository's limit.
+/// The maximum size of a recorded file, which keeps it within the repository's limit.
 const MAX_FILE_BYTES: usize = 1_000_000;
-/// A successful action counts as this many other cases, so that all of them fit into the file.
+/// The weight of a successful action; other cases weigh 1. This priority makes all successful
+/// actions fit into the file.
 const SUCCESS_WEIGHT: usize = 16;
 
-/// Something that a block exercises. `variant` is the index in the module's `Act` or `Due`.
+/// A behaviour that a block exercises. `variant` is the index in the module's `Act` or `Due`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Case {
     Action {
@@ -76,7 +77,8 @@ fn file_of(protocol: u16) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("golden/recorded-{protocol}.bin"))
 }
 
-/// The contents of a file. Most chains start with the same blocks, so it has each block once.
+/// The contents of a recorded file. Most chains start with the same blocks, so each block is stored
+/// only once.
 #[derive(Default, Encode, Decode)]
 struct Packed {
     blocks: Vec<RecordedBlock>,
@@ -97,6 +99,7 @@ impl Packed {
                 });
             u16::try_from(index).unwrap()
         };
+
         let indexes = recording.blocks.drain(..).map(index_of).collect();
         self.chains.push((recording, indexes));
     }
@@ -138,7 +141,8 @@ fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<Case>) {
     }
 }
 
-/// [`Modules`], and the scheduled actions that it has run. Their receipts do not name their variants.
+/// Wraps [`Modules`] to record the scheduled actions that run, because their receipts do not name
+/// their variants.
 #[derive(Default)]
 struct Observed(RefCell<BTreeSet<Case>>);
 
@@ -212,15 +216,18 @@ fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>)
             code: receipt.code,
         });
     }
+
     if receipt.code != 0 {
         return;
     }
+
     if receipt
         .ledger_events()
         .any(|event| matches!(event, LedgerEvent::Scheduled { module: 0, .. }))
     {
         cases.insert(Case::HoldExpired);
     }
+
     let events = receipt.events.iter().filter_map(crate::decode_event);
     for (module, value) in events.chain(body.and_then(crate::decode_act)) {
         add_fields(module, &value, cases);
@@ -239,12 +246,14 @@ fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
         recording.first_root,
         "the first state differs"
     );
+
     let mut seen = BTreeSet::new();
     let blocks = recording.blocks.iter().map_while(|block| {
         let runtime = Observed::default();
         chain.epoch = block.epoch;
         chain.now = block.time.0 - chain.sequence - 1;
         let done = chain.run_unchecked(&runtime, block.transactions.clone());
+
         let mut cases = runtime.0.into_inner();
         for (index, outcome) in done.outcomes.iter().enumerate() {
             if let Outcome::Done(receipt) = outcome {
@@ -258,6 +267,7 @@ fn replay(recording: &Recording, protocol: u16) -> Vec<BTreeSet<Case>> {
                 );
             }
         }
+
         if Reader(&chain.state).protocol().unwrap().0 != protocol {
             cases.clear();
         }
@@ -285,6 +295,7 @@ fn replay_protocol(protocol: u16) -> BTreeSet<Case> {
                 blocks.len() + 1
             );
         }
+
         cases.extend(blocks.into_iter().flatten());
     }
     cases
@@ -309,6 +320,7 @@ fn chains_of_protocol_2_replay_to_the_same_hashes() {
 fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
     let recorded = (3..=NEWEST_PROTOCOL).filter(|protocol| file_of(*protocol).exists());
     let cases = BTreeSet::from_iter(recorded.flat_map(replay_protocol));
+
     let mut missing = vec![Case::HoldExpired];
     for found in Modules::ALL {
         let module = found.name;
@@ -323,17 +335,21 @@ fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
             code: 0,
         }));
     }
+
     missing.retain(|case| !cases.contains(case));
-    // This code follows an action that has succeeded, but is only valid in a proposal.
+    // `NEEDS_PROPOSAL` also counts as covered: the action succeeded, but is only valid in a
+    // proposal.
     let code = crate::wmall::NEEDS_PROPOSAL;
     missing.retain(|case| !matches!(*case, Case::Action { module, variant, .. } if cases.contains(&Case::Action { module, variant, code })));
+
     assert!(
         missing.is_empty(),
         "use these in a test, and run `make record-chains`: {missing:?}"
     );
 }
 
-/// Repeatedly adds the start of a chain that has the most new cases per new byte.
+/// Selects recordings greedily: repeatedly adds the chain prefix that covers the most new cases per
+/// new byte.
 #[test]
 #[ignore = "manual: `make record-chains` runs it"]
 fn manual_select_recordings() {
@@ -342,12 +358,14 @@ fn manual_select_recordings() {
         RELEASED.iter().all(|(released, _)| *released != protocol),
         "protocol {protocol} is released"
     );
+
     let files = recorder::directory()
         .read_dir()
         .unwrap()
         .map(|entry| entry.unwrap().path());
     let read = |path| decode::<Recording>(&std::fs::read(path).unwrap()).unwrap();
     let recordings = Vec::from_iter(BTreeSet::from_iter(files).into_iter().map(read));
+
     // Some tests edit the state, and their chains replay only up to that point.
     let mut uncovered = Vec::from_iter(
         recordings
@@ -358,6 +376,7 @@ fn manual_select_recordings() {
         Vec::from_iter(recording.blocks.iter().map(|block| encode(block).len()))
     };
     let mut sizes = Vec::from_iter(recordings.iter().map(sizes_of));
+
     let mut lengths = BTreeMap::new();
     let mut file = Vec::new();
     loop {
@@ -390,6 +409,9 @@ fn manual_select_recordings() {
             .iter_mut()
             .flatten()
             .for_each(|cases| cases.retain(|case| !covered.contains(case)));
+
+        // Blocks shared with the selected prefix are already in the file, so they cost no further
+        // bytes.
         for (recording, sizes) in recordings.iter().zip(&mut sizes) {
             let pairs = recording
                 .blocks
@@ -401,10 +423,12 @@ fn manual_select_recordings() {
                 .fill(0);
         }
     }
+
     std::fs::write(file_of(protocol), file).unwrap();
 }
 
-/// Returns a file with the first blocks of some recordings. `lengths` has their number, by the recording's index.
+/// Encodes a file with prefixes of some recordings. `lengths` maps a recording's index to its
+/// number of blocks.
 fn pack(recordings: &[Recording], lengths: &BTreeMap<usize, usize>) -> Vec<u8> {
     let mut selected = Packed::default();
     for (chain, length) in lengths {
@@ -436,6 +460,7 @@ pub(crate) fn samples() -> Vec<Vec<Transaction>> {
             }
         }
     }
+
     assert_eq!(
         all.len() as u32,
         Modules::ALL

@@ -13,8 +13,9 @@ use bincode::{Decode, Encode};
 
 use crate::tests::*;
 
-/// A recording ends before a larger block, or after this many blocks.
+/// A recording ends before the first block with more transactions than this.
 const MAX_TRANSACTIONS: usize = 32;
+/// A recording ends after this many blocks.
 const MAX_BLOCKS: usize = 400;
 
 #[derive(Clone, Encode, Decode)]
@@ -73,6 +74,7 @@ impl Recorder {
         if transactions.len() > MAX_TRANSACTIONS || recording.blocks.len() == MAX_BLOCKS {
             return self.save();
         }
+
         recording.blocks.push(RecordedBlock {
             epoch,
             time,
@@ -85,6 +87,7 @@ impl Recorder {
         let Some(recording) = self.0.take() else {
             return;
         };
+
         let bytes = encode(&recording);
         std::fs::create_dir_all(directory()).unwrap();
         std::fs::write(directory().join(blake3::hash(&bytes).to_string()), bytes).unwrap();

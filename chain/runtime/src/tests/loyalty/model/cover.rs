@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Bought points, and their price.
+/// Bought points, and the total POINT paid for them.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Lot {
     pub(super) points: i64,
@@ -49,7 +49,7 @@ impl Model {
         units + ceil((units * self.fee_bps(merchant)).into(), 10_000)
     }
 
-    /// Returns the part of the deposit that only the buyers of points can sell against.
+    /// Returns the part of the deposit that is reserved for buying back bought points.
     pub(super) fn reserved(&self, merchant: u8) -> i64 {
         self.with_fee(
             merchant,
@@ -61,7 +61,8 @@ impl Model {
         (self.shops[&merchant].deposit - self.reserved(merchant)).max(0)
     }
 
-    /// Returns what the deposit must keep: all for bought points and the basket, and a tenth for the others.
+    /// Returns the cover that the deposit must keep: full cover for bought points and the basket,
+    /// and a tenth for other points.
     pub(super) fn cover(&self, merchant: u8) -> i64 {
         let shop = &self.shops[&merchant];
         let (_, price, _) = shop
@@ -86,7 +87,8 @@ impl Model {
         cost(bought.points).max(bought.paid) + cost((held - bought.points) / 10) + shop.basket.1
     }
 
-    /// Returns what a seller has paid for these points, if the deposit cannot pay their higher value.
+    /// Returns the seller's purchase price for these points, if their value is higher and the
+    /// deposit cannot pay the difference.
     pub(super) fn purchase_price_instead(
         &self,
         merchant: u8,
@@ -140,7 +142,8 @@ impl Model {
         }
     }
 
-    /// After a till has burnt points of a holder, its wallet keeps cover only for the points that it still has.
+    /// Reduces the cover of a holder's wallet to the points that it still owns, after a till has
+    /// burnt some of the holder's points.
     pub(super) fn trim_lot(&mut self, merchant: u8, holder: u8, burnt: i64) {
         let card = self.holder(merchant, holder).clone();
         let Some(wallet) = (holder >= ALICE).then_some(holder).or(card.wallet) else {

@@ -12,6 +12,7 @@ const PEOPLE: [u8; 4] = [ALICE, BOB, REFERRER, TEA];
 const KINDS: u8 = 23;
 const HALF_LIFE: u64 = 3 * HOUR;
 
+/// An order in the model.
 #[derive(Clone, Default)]
 struct Deal {
     buyer: u8,
@@ -33,7 +34,8 @@ struct Deal {
 struct Model {
     now: u64,
     balances: BTreeMap<(u8, AssetId), i64>,
-    /// The available and the reserved units, by place and SKU. Missing units are negative.
+    /// The available and the reserved units, by location and SKU. Missing units make the available
+    /// count negative.
     stock: [[[i64; 2]; 2]; 2],
     postage: i64,
     has_second_level: bool,
@@ -45,6 +47,7 @@ struct Model {
     /// The good orders and the lost disputes of each party.
     conduct: BTreeMap<u8, [u64; 2]>,
     referrers: BTreeMap<u8, u8>,
+    /// The start time of the reward campaign.
     since: Option<u64>,
     /// The balance of each pool, and what is left of its budget.
     funds: [[i64; 2]; 2],
@@ -53,7 +56,7 @@ struct Model {
     is_provider_barred: bool,
     report_ms: u64,
     price_per_level: i64,
-    /// The number of levels bought, and their price.
+    /// The number of report detail levels bought, and the total paid for them.
     licence: (i64, i64),
 }
 
@@ -81,9 +84,11 @@ impl Model {
         let Some(elapsed) = self.since.map(|since| self.now - since) else {
             return;
         };
+
         let rate = 8000 / 2u64.pow((elapsed / HALF_LIFE) as u32);
         let rate = rate - rate / 2 * (elapsed % HALF_LIFE) / HALF_LIFE;
         let total = (fee - fee / 2 - fee / 5 - 2).max(0) / 2 * (ONE_WMALL * rate / 10_000) as i64;
+
         let inviter = self.referrers.get(&customer).map(|who| (*who, 20, 1));
         for (who, percent, pool) in [(seller, 35, 0), (customer, 35, 0)]
             .into_iter()
@@ -117,6 +122,7 @@ impl Model {
             has_coupon: choice > 1,
             ..Deal::default()
         };
+
         let mut is_ok = goods > 0
             && !self.blocked.contains(&buyer)
             && (!deal.has_coupon || self.coupon.is_some());
@@ -138,12 +144,14 @@ impl Model {
                 Discount::Share(bps) => goods * i64::from(bps) / 10_000,
             };
         }
+
         let has_goods = (0..2).any(|at| kept[at] > 0 && !self.services[at]);
         deal.postage = if has_goods && place == 0 && goods - deal.discount < 40_000 {
             self.postage
         } else {
             0
         };
+
         let first = self
             .referrers
             .get(&buyer)
@@ -155,9 +163,11 @@ impl Model {
                 .and_then(|first| self.referrers.get(&first).copied())
                 .filter(|_| self.has_second_level),
         ];
+
         self.move_stock(&deal, kept, [-1, 1]);
         is_ok &= (0..2).all(|at| kept[at] == 0 || self.stock[places[at]][at][0] >= 0);
         is_ok &= self.add(buyer, POINT, deal.discount - goods - deal.postage);
+
         let choices = Choices {
             method: ["", "自提"][place].into(),
             coupon: if deal.has_coupon { "ｓave 5" } else { "" }.into(),
@@ -176,6 +186,8 @@ impl Model {
         )
     }
 
+    /// Adds `units` to the available and the reserved count, each multiplied by its entry in
+    /// `signs`.
     fn move_stock(&mut self, deal: &Deal, units: [i64; 2], signs: [i64; 2]) {
         for (at, units) in units.into_iter().enumerate() {
             let [available, reserved] = &mut self.stock[deal.places[at]][at];
@@ -192,6 +204,7 @@ impl Model {
         self.add(deal.referrers[1].unwrap_or(TEA), POINT, second);
         self.add(TEA, POINT, kept - commission - kept / 50);
         self.reward(TEA, deal.buyer, kept / 50);
+
         if kept >= 10_000 && deal.stage != 5 && self.conduct.entry(deal.buyer).or_default()[0] < 3 {
             [TEA, deal.buyer]
                 .into_iter()
@@ -206,6 +219,7 @@ impl Model {
         let mut deal = self.deals[at].clone();
         let paid = deal.goods - deal.discount + deal.postage;
         let back = [mugs.min(deal.kept[0]).min(1), (pots / 3).min(deal.kept[1])];
+
         let (who, next, stage) = match deal.stage {
             0 if mugs == 0 => {
                 self.move_stock(&deal, deal.kept, [1, -1]);
@@ -249,20 +263,25 @@ impl Model {
                 (ARBITER, ruling(refund as u64, 0), 6)
             }
         };
+
         assert!(deal.refunded <= paid);
         self.add(deal.buyer, POINT, deal.refunded - self.deals[at].refunded);
         if stage == 6 {
             self.close(&mut deal);
         }
         self.deals[at] = Deal { stage, ..deal };
-        // The first 20 orders fill the provider's report.
+
+        // The model's orders start at 21, because the setup places 20 orders to fill the provider's
+        // report.
         Some((who, step(at as u64 + 21, next), true))
     }
 
+    /// Applies an operation that changes the shop's settings or stock.
     fn manage(&mut self, kind: u8, buyer: u8, [a, b, c]: [i64; 3]) -> Expected {
         let merchant = account(TEA);
         let at = a as usize % 2;
         let mut is_ok = true;
+
         let act = match kind {
             0 => {
                 self.postage = 1111 * a;
@@ -378,6 +397,7 @@ impl Model {
         let (funder, pool) = FUNDERS[at];
         let who = PEOPLE[a as usize];
         let units = (b + 1) * 15 * ONE_WMALL as i64;
+
         match kind {
             0..=10 => self.manage(kind, buyer, numbers),
             11 => {
@@ -500,6 +520,7 @@ impl Model {
                 self.claimable.get(&who).copied().unwrap_or(0)
             );
         }
+
         let mut stock = [[[0; 2]; 2]; 2];
         for found in chain.mall::<Vec<mall::LocalStock>>(Query::Inventory {
             merchant,
@@ -513,6 +534,7 @@ impl Model {
             self.stock
                 .map(|place| place.map(|counts| counts.map(|units| units.max(0))))
         );
+
         for (who, counts) in &self.conduct {
             let query = if *who == TEA {
                 Query::ShopRating
@@ -522,6 +544,7 @@ impl Model {
             let conduct = chain.mall::<CreditRating>(query(account(*who))).conduct;
             assert_eq!([conduct.closed, conduct.lost_disputes], *counts);
         }
+
         assert_eq!(
             chain
                 .mall::<Option<AccountId>>(Query::Sharing(merchant))
@@ -539,6 +562,7 @@ fn random_histories_of_protocol_4_match_the_model() {
     base.sell_to(buyers.map(|who| (who, vec![("pin", 1)])));
     let report_ms = base.provider_reports()[0].until_ms;
     base.pass_until(report_ms);
+
     let holdings = PEOPLE
         .into_iter()
         .chain([NOODLE, PROVIDER, 12, 15])
@@ -553,10 +577,12 @@ fn random_histories_of_protocol_4_match_the_model() {
         report_ms,
         ..Model::default()
     };
+
     for kind in [0, 19] {
         let (sender, body, _) = first.apply(kind, ALICE, [1; 3]);
         base.ok(sender, body);
     }
+
     let mut seen = BTreeSet::new();
     let mut partial_refunds = 0;
     for seed in 0..u64::from(histories() / 32).max(3) {
@@ -566,6 +592,7 @@ fn random_histories_of_protocol_4_match_the_model() {
             let random = *blake3::hash(&encode(&(seed, number))).as_bytes();
             chain.now += u64::from(random[0] % 4) * MINUTE;
             model.now = chain.time() + 1;
+
             let kind = (random[1] % (2 * KINDS)).min(KINDS);
             let mut next = model.clone();
             let (sender, body, is_ok) = next.apply(
@@ -580,12 +607,14 @@ fn random_histories_of_protocol_4_match_the_model() {
                 "seed {seed}, step {number}, {}: code {code}",
                 crate::describe(&body)
             );
+
             if is_ok {
                 model = next;
                 seen.insert(kind);
             }
             model.assert_matches(&chain);
         }
+
         partial_refunds += model
             .deals
             .iter()
@@ -594,6 +623,7 @@ fn random_histories_of_protocol_4_match_the_model() {
             })
             .count();
     }
+
     assert!(
         seen.len() > KINDS.into() && partial_refunds > 0,
         "only these operations ever succeeded: {seen:?}"
