@@ -1,4 +1,5 @@
-//! Decides who may see a transaction, a state key or the changes of a supply. What no module declares is for auditors.
+//! Decides who may see a transaction, a state key or the changes of an asset's supply. Unless a
+//! module declares an audience, only auditors may.
 
 use wmall_ledger::{
     AccountId, AssetId, Event, Key, LedgerEvent, Reader, Receipt, StateError, Unsigned, asset_key,
@@ -16,7 +17,7 @@ pub enum Sight {
     Whole,
     /// Only what [`Viewer::own_part`] keeps, because the rest concerns other recipients.
     OwnPart,
-    /// Only that its id is in a block.
+    /// Only the fact that the transaction is in a block.
     Nothing,
 }
 
@@ -38,8 +39,8 @@ fn readers_of(event: &Event) -> Vec<AccountId> {
 }
 
 impl Viewer {
-    /// Decides on a transaction, or on a scheduled action if `unsigned` is `None`. `receipt` is `None` until it has
-    /// executed.
+    /// Returns how much the caller may see of a transaction, or of a scheduled action if `unsigned`
+    /// is `None`. `receipt` is `None` until the transaction has executed.
     pub fn sight(&self, unsigned: Option<&Unsigned>, receipt: Option<&Receipt>) -> Sight {
         let sees = |account: &AccountId| self.may_see(Audience::Account(*account));
         let of_scheduled = Visibility {
@@ -50,6 +51,7 @@ impl Viewer {
         if self.may_see(audience) || unsigned.is_some_and(|unsigned| sees(&unsigned.sender)) {
             return Sight::Whole;
         }
+
         let mut parties = unsigned.map(accounts).unwrap_or_default();
         parties.extend(
             receipt
@@ -57,6 +59,7 @@ impl Viewer {
                 .flat_map(|receipt| &receipt.events)
                 .flat_map(readers_of),
         );
+
         match (parties.iter().any(sees), is_batch) {
             (false, _) => Sight::Nothing,
             (true, true) => Sight::OwnPart,
@@ -73,6 +76,7 @@ impl Viewer {
                     .iter()
                     .any(|id| self.accounts.contains(id))
         };
+
         Receipt {
             fee: 0,
             events: receipt.events.iter().filter(is_own).cloned().collect(),
@@ -95,6 +99,7 @@ impl Viewer {
         {
             return Ok(true);
         }
+
         for module in Modules::ALL {
             if module.public_tables.iter().any(|table| table.contains(key))
                 || (module.readers)(key, state)?
@@ -104,6 +109,7 @@ impl Viewer {
                 return Ok(true);
             }
         }
+
         Ok(false)
     }
 }
@@ -129,6 +135,7 @@ fn visibility(Unsigned { sender, body, .. }: &Unsigned) -> Visibility {
     } else {
         Audience::Auditors
     };
+
     action(body)
         .and_then(|action| action.visibility())
         .unwrap_or(Visibility {

@@ -1,4 +1,5 @@
-//! Sentences in parts, so that a front end can translate the words, and show amounts and accounts in its own way.
+//! Structured descriptions of actions and events. Each is a template with typed arguments, so that
+//! a front end can translate the words and format amounts and accounts in its own way.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ pub enum Part {
     Text(String),
     /// A key or a hash.
     Id(String),
-    /// A count, or the number of an order or the like.
+    /// A count or a serial number, such as an order number.
     Number(#[serde(with = "Decimal")] u64),
     /// An amount in the smallest unit of an asset.
     Amount {
@@ -58,7 +59,7 @@ pub enum Part {
 /// A sentence or phrase. To translate it, replace its template.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Message {
-    /// English words, with `{name}` for each argument. It contains no user's text.
+    /// English text with a `{name}` placeholder for each argument. It never contains user input.
     pub template: Cow<'static, str>,
     /// The values, by name.
     pub arguments: BTreeMap<String, Part>,
@@ -182,7 +183,8 @@ impl Part {
         })
     }
 
-    /// Returns the part as text. `style` is offered this part, and then each part within it.
+    /// Renders the part as text. `style` can override the format of this part and of each nested
+    /// part.
     pub fn render(&self, style: &mut Style<'_>) -> String {
         style(self).unwrap_or_else(|| match self {
             Self::Text(text) => format!("{text:?}"),
@@ -222,13 +224,15 @@ impl fmt::Display for Part {
 }
 
 impl Message {
-    /// Fills in the template. Each argument counts once, so a validator's message cannot expand without bound.
+    /// Fills in the template. Each argument is substituted at most once, so a message from a faulty
+    /// validator cannot expand without bound.
     pub fn render(&self, style: &mut Style<'_>) -> String {
         let mut unused = BTreeMap::from_iter(
             self.arguments
                 .iter()
                 .map(|(name, part)| (name.as_str(), part)),
         );
+
         let fill = |piece: &str| match piece.split_once('}') {
             Some((name, words)) => {
                 unused
@@ -256,7 +260,7 @@ impl Description {
         self.note("reference", reference)
     }
 
-    /// Chooses one form of the verb.
+    /// Replaces a leading `[Send|Sent]` in the template with the imperative or the past tense.
     pub(super) fn in_tense(mut self, is_past: bool) -> Self {
         if let Some((verbs, rest)) = self
             .sentence
@@ -300,6 +304,7 @@ mod tests {
             .in_tense(true)
             .sentence;
         assert_eq!(sentence.template, "Bought {count} of {name}");
+
         sentence.template = "{name}：买了{count}个{count}".into();
         assert_eq!(
             sentence.render(&mut |_| None),

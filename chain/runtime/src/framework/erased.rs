@@ -1,4 +1,5 @@
-//! A [`Module`] without its types, so that all modules fit in one list. Its functions take encoded actions and JSON.
+//! A type-erased [`Module`], so that all modules fit in one list. Its functions take encoded
+//! actions and JSON.
 
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
@@ -75,11 +76,13 @@ fn variants<T: Decode<()>>() -> u32 {
     }
 }
 
-/// Decodes an action. One of a later protocol gets the result that it got from the releases that did not know it.
+/// Decodes an action. An action from a later protocol version fails with the same code as in the
+/// releases that predate it.
 fn act_of<M: Module>(payload: &[u8], protocol: u16) -> Result<M::Act, Code> {
     if M::SINCE > protocol {
         return Err(Code::UnknownModule);
     }
+
     decode(payload)
         .ok()
         .filter(|act: &M::Act| act.since() <= protocol)
@@ -165,6 +168,7 @@ impl AnyModule {
         }
     }
 
+    /// Checks or enacts a proposal's measure. `request` is an encoded `Decree`.
     pub(super) fn serve_decree(&self, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         match decoded(request)? {
             // No proposal carries a verified proof.

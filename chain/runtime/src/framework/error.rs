@@ -12,7 +12,7 @@ use super::description::{Message, Part, amount, message};
 pub struct ResultCode {
     /// The number in the receipt.
     pub code: u16,
-    /// The name that programs match on. No other code has it.
+    /// The unique name that programs match on.
     pub name: &'static str,
     /// The coarser [`error_code`](crate::error_code).
     pub error_code: &'static str,
@@ -69,8 +69,9 @@ impl Failure {
     }
 }
 
-/// Declares an enum of errors. Each has a number, a name, a meaning and a hint, and may have data with a template.
-/// `as` gives the `error_code` that release 0.2.0 has for it.
+/// Declares an enum of errors. Each has a number, a name, a meaning and a hint, and may have fields
+/// with a message template. `as` sets the coarser `error_code`, for compatibility with release
+/// 0.2.0.
 macro_rules! errors {
     ($(#[$attribute:meta])* $visibility:vis enum $Error:ident; $(
         $Variant:ident = $code:literal, $name:literal $(as $error_code:literal)?, $meaning:literal, $hint:literal
@@ -148,7 +149,7 @@ errors! {
         "try again in ten minutes";
 }
 
-/// Returns the codes that the ledger gives itself.
+/// Returns the result codes that come from the ledger rather than from a module.
 pub(super) fn of_ledger() -> impl Iterator<Item = ResultCode> {
     let meaning = "the fee exceeds the transaction's limit or the payer's balance";
     let fee = ResultCode::new(
@@ -157,6 +158,7 @@ pub(super) fn of_ledger() -> impl Iterator<Item = ResultCode> {
         meaning.into(),
         "add funds, or use a sponsor",
     );
+
     [fee].into_iter().chain(Fault::ALL.iter().map(|fault| {
         let (name, hint) = fault.name_and_hint();
         ResultCode::new(*fault as u16, name, fault.to_string().into(), hint)

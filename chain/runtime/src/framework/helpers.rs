@@ -10,7 +10,7 @@ use wmall_ledger::{
 
 use super::error::{Code, Failure, Outcome};
 
-/// The whole, in basis points.
+/// 100%, in basis points.
 pub const BPS: u64 = 10_000;
 pub(crate) const DAY_S: u64 = 86_400;
 pub(crate) use wmall_ledger::DAY_MS;
@@ -25,7 +25,7 @@ pub(crate) fn body(module: u16, action: &impl Encode) -> Body {
     }
 }
 
-/// Decodes a body if it is an action of this module.
+/// Decodes the action in `body`, if it is addressed to `module`.
 pub(crate) fn act_in<T: Decode<()>>(module: u16, body: &Body) -> Option<T> {
     (body.module == module).then(|| decode(&body.payload).ok())?
 }
@@ -80,13 +80,14 @@ pub(crate) fn all<V: Encode + Decode<()>>(
     page(state, table, 0..=u128::MAX, usize::MAX)
 }
 
-/// Yields the values within `range`, a page at a time. Invariants use this for tables that grow with the customers.
+/// Iterates over the values within `range`, reading a page at a time. Invariant checks use this for
+/// tables that grow with the number of customers.
 pub(crate) fn each<'a, V: Encode + Decode<()>>(
     state: Reader<'a>,
     table: &'a Table<Position, V>,
     range: RangeInclusive<u128>,
 ) -> impl Iterator<Item = Result<V, StateError>> {
-    // Tests have few entries, and must cross pages too.
+    // Small pages make tests cross page boundaries with few entries.
     const PAGE: usize = if cfg!(test) { 3 } else { 1024 };
     let (first, last) = range.into_inner();
     let mut next = Some(first);
@@ -134,7 +135,7 @@ pub(crate) fn page_after<V: Encode + Decode<()>>(
     }
 }
 
-/// Returns the time that lies a parameter's number of seconds after the current block.
+/// Returns the block time plus the duration in the parameter `seconds`, in milliseconds.
 pub(crate) fn after(context: &Context<'_, '_>, seconds: &ModuleParameter) -> u64 {
     context
         .time
@@ -188,6 +189,7 @@ pub(crate) fn count_today(
         *day = now_ms / DAY_MS;
         *used = 0;
     }
+
     used.checked_add(units)
         .filter(|total| *total <= limit)
         .map(|total| *used = total)

@@ -1,4 +1,5 @@
-//! The interface that modules implement, and everything that follows from it. Nothing here imports a module.
+//! The interface that modules implement, and the generic code built on it. Nothing here imports a
+//! module.
 
 pub(crate) mod access;
 pub(crate) mod audience;

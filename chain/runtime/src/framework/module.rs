@@ -1,4 +1,5 @@
-//! The interface that a module implements. Dispatch, admission, JSON and the OpenRPC document follow from it.
+//! The interface that a module implements. Dispatch, admission, JSON and the OpenRPC document are
+//! derived from it.
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -24,7 +25,7 @@ pub(crate) trait Module: Sync {
     const NAME: &'static str;
     /// The first protocol version that has the module.
     const SINCE: u16;
-    /// The module's own result codes, from 100 times its number on.
+    /// The module's own result codes, which start at `100 * NUMBER`.
     const ERRORS: &'static [ResultCode] = &[];
     const PARAMETERS: &'static [ModuleParameter] = &[];
     /// Whether the history of a topic lists the module's events. Such topics share one name space with records.
@@ -65,13 +66,14 @@ pub(crate) trait Module: Sync {
         Err(Fault::Forbidden.into())
     }
 
-    /// Adds the module's part to the first state. This does not run on an upgraded chain, so the module must also
-    /// work without it.
+    /// Initialises the module's genesis state. This does not run on a chain that gains the module
+    /// in an upgrade, so the module must also work without it.
     fn launch(_: Self::Section, _: &Genesis, _: &mut Launch<'_>) -> Result<(), BadGenesis> {
         Ok(())
     }
 
-    /// Returns the encoded scheduled action that brings the module's state up from an earlier protocol, if it needs one.
+    /// Returns the encoded scheduled action that migrates the module's state from an earlier
+    /// protocol version, if a migration is needed.
     fn migration(_from: u16) -> Option<Vec<u8>> {
         None
     }
@@ -81,7 +83,8 @@ pub(crate) trait Module: Sync {
         Ok(None)
     }
 
-    /// Returns how many of the first disputes have used more than half of their time for a ruling.
+    /// Counts the disputes that have used more than half of their time for a ruling. Only the first
+    /// open disputes are examined.
     fn late_disputes(_: Reader<'_>, _now_ms: u64) -> Result<usize, StateError> {
         Ok(0)
     }
@@ -96,12 +99,14 @@ pub(crate) trait Module: Sync {
         Self::HAS_DECISIONS && unsigned.sender == wmall_ledger::council()
     }
 
-    /// Returns the failure for each [power](Action::is_power) that the council uses, if this module has taken them over.
+    /// Returns the error that the council gets for using a [power](Action::is_power), if this
+    /// module has taken over the council's powers.
     fn overrule_council(_: &Context<'_, '_>) -> Option<Failure> {
         None
     }
 
-    /// Returns who besides auditors may read a state key, if it lies in one of the module's other tables.
+    /// Returns who besides auditors may read a state key, if the key is in one of the module's
+    /// non-public tables.
     fn readers(_: &Key, _: Reader<'_>) -> Result<Vec<Audience>, StateError> {
         Ok(Vec::new())
     }
@@ -116,7 +121,8 @@ pub(crate) trait Module: Sync {
         Ok(None)
     }
 
-    /// Returns the transaction that first used the reference, if the receipt is that of a retry without an effect.
+    /// If the receipt belongs to a retry that had no effect, returns the transaction that first
+    /// used the reference.
     fn first_use(_: &Receipt) -> Option<TransactionId> {
         None
     }
@@ -127,7 +133,7 @@ pub(crate) trait Module: Sync {
     }
 }
 
-/// What can be said about an action without the state.
+/// The properties of an action that do not depend on the state.
 pub(crate) trait Action: 'static {
     /// Describes the action. `done` is its receipt, if it has succeeded.
     fn describe(&self, done: Option<&Receipt>) -> Description;
@@ -182,8 +188,8 @@ pub(crate) trait Action: 'static {
         false
     }
 
-    /// The account that it pays on another chain. An exit to anyone but the sender needs an allowance, because each new
-    /// account has exemptions of its own.
+    /// Returns the account that the action pays on another chain. An exit to anyone but the sender
+    /// needs an allowance, because each new account has exemptions of its own.
     fn remote_payee(&self) -> Option<AccountId> {
         None
     }

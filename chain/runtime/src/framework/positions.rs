@@ -15,14 +15,15 @@ use super::prelude::*;
 const MAX_SEARCHED: usize = 100_000;
 /// The most positions in the response to a query.
 const MAX_LISTED: usize = 1000;
-/// The most incoming positions among them. Other parties create these, and must not crowd out the account's own.
+/// The most incoming positions in a response. Other parties create these, and must not crowd out
+/// the account's own positions.
 const MAX_INCOMING: usize = 100;
 
 /// The money that a module keeps for others, and the debts that it records.
 pub(crate) trait Positions {
     const ACCOUNTS: &[ModuleAccount] = &[];
 
-    /// Adds what the listing's owners hold in the module.
+    /// Adds the positions in this module of the accounts that `listing` covers.
     fn list(listing: &mut Listing<'_>) -> Read<()>;
 
     /// Returns what an account must settle before it can leave the consortium.
@@ -31,7 +32,7 @@ pub(crate) trait Positions {
     }
 }
 
-/// The declaration of a module in which nobody can hold or owe anything.
+/// The `Positions` of a module in which nobody can hold or owe anything.
 pub(crate) struct NoPositions;
 
 impl Positions for NoPositions {
@@ -44,7 +45,7 @@ impl Positions for NoPositions {
 #[derive(Clone, Copy)]
 pub(crate) struct ModuleAccount {
     pub(crate) name: &'static str,
-    /// The name that people see.
+    /// The display name.
     pub(crate) title: &'static str,
     pub(crate) intake: Intake,
 }
@@ -94,7 +95,7 @@ impl ClosingAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct OpenPosition {
-    /// What it is.
+    /// A description of the position.
     pub description: Message,
     /// The asset.
     pub asset: AssetId,
@@ -162,7 +163,8 @@ impl OpenPosition {
 pub struct OpenPositions {
     /// Up to 1,000 positions, by module. At most 100 of them are incoming.
     pub positions: Vec<OpenPosition>,
-    /// Whether there may be more, because there are that many, or a table has over 100,000 entries.
+    /// Whether the list may be incomplete, because it reached a limit or a table has over 100,000
+    /// entries.
     pub is_partial: bool,
     /// Whether the account is frozen.
     pub is_frozen: bool,
@@ -172,7 +174,8 @@ pub struct OpenPositions {
 #[derive(Clone, Copy)]
 enum Owners<'a> {
     One(AccountId),
-    /// Everybody. A table that cannot be scanned is read for these members.
+    /// All accounts, for an audit. A table that cannot be scanned is read only for the given
+    /// members.
     All(&'a [AccountId]),
 }
 
@@ -220,11 +223,14 @@ impl<'a> Listing<'a> {
         }
     }
 
-    /// Returns `action` if the account is frozen, which lets its new key undo more than it otherwise could.
+    /// Returns `action` only if the account is frozen. A freeze lets the account's new key undo
+    /// payments that it otherwise could not.
     pub(crate) fn if_frozen(&self, account: &AccountId, action: Body) -> Option<Body> {
         self.frozen.contains(account).then_some(action)
     }
 
+    /// Calls `read` with the search limit, and marks the result as partial if the limit is reached.
+    /// An audit has no limit.
     fn bounded<T>(&mut self, read: impl FnOnce(usize) -> Read<Vec<T>>) -> Read<Vec<T>> {
         let max = self.owner().map_or(usize::MAX, |_| MAX_SEARCHED);
         let found = read(max)?;
@@ -264,7 +270,8 @@ impl<'a> Listing<'a> {
         Ok(self.schedule.iter().flatten().filter_map(own).collect())
     }
 
-    /// Adds a position of `owner` whose units are in the account `kept_in`. An empty one is left out.
+    /// Adds a position of `owner` whose units are in the account `kept_in`. Skips a position of 0
+    /// units.
     pub(crate) fn add(&mut self, owner: AccountId, kept_in: AccountId, position: OpenPosition) {
         if position.units > 0 {
             let total = self.totals.entry((kept_in, position.asset)).or_default();
@@ -289,11 +296,13 @@ impl<'a> Listing<'a> {
         true
     }
 
-    /// Adds a position whose units are hidden, or may already have left this chain.
+    /// Adds a position without counting it in the audit's totals, for example because its units are
+    /// hidden or may already have left this chain.
     pub(crate) fn add_unaudited(&mut self, owner: AccountId, position: OpenPosition) {
         if self.owner() != Some(owner) {
             return;
         }
+
         if self.found.positions.len() < MAX_LISTED {
             self.found.positions.push(position);
         } else {

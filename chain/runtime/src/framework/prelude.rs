@@ -1,4 +1,4 @@
-//! What nearly every file of a module uses.
+//! The imports that nearly every file of a module needs.
 
 pub(crate) use bincode::{Decode, Encode};
 pub(crate) use schemars::JsonSchema;

@@ -3,10 +3,12 @@
 use wmall_proofs::amount::{self, MAX_COMMITMENTS, RangeClaim};
 use wmall_proofs::credential::Showing;
 
-/// Weight of a range proof for each amount, and of showing a credential. They are part of the protocol.
+/// The weight of a range proof, per amount. Part of the protocol.
 const AMOUNT_WEIGHT: u32 = 16;
+/// The weight of showing a credential. Part of the protocol.
 const SHOWING_WEIGHT: u32 = 256;
 
+/// The statement that an action's zero-knowledge proof must prove.
 pub(crate) enum Claim {
     Range(RangeClaim),
     Showing(Showing),
@@ -40,6 +42,7 @@ pub(crate) fn verify(claims: impl Iterator<Item = Option<Claim>>) -> Vec<bool> {
         None => Some(false),
     };
     let results: Vec<Option<bool>> = claims.map(single).collect();
+
     let mut of_ranges = amount::verify(&ranges).into_iter();
     results
         .into_iter()

@@ -17,11 +17,12 @@ use super::error::{Code, Failure, Outcome};
 use super::module::{Action, QueryError, Sections};
 use super::proof;
 
-/// The list of modules. They provide it, so that the framework imports none of them.
+/// The list of modules. It is implemented outside the framework, so that the framework imports no
+/// module.
 pub(crate) trait Registry {
     const ALL: &[AnyModule];
 
-    /// Describes an account that does not cover the positions in it, if there is one.
+    /// Describes the first account whose balance is less than the positions kept in it.
     fn uncovered_account(state: Reader<'_>) -> Result<Option<String>, StateError>;
 }
 
@@ -32,7 +33,7 @@ pub(crate) fn find(number: u16) -> Result<&'static AnyModule, Code> {
         .ok_or(Code::UnknownModule)
 }
 
-/// Decodes the action in a body, of whichever protocol version.
+/// Decodes the action in a body, whichever protocol version introduced it.
 pub(crate) fn action(body: &Body) -> Option<Box<dyn Action>> {
     (find(body.module).ok()?.action)(&body.payload, u16::MAX).ok()
 }
@@ -83,6 +84,7 @@ impl Runtime for Modules {
                     .find_map(|module| (module.overrule_council)(context)),
                 false => None,
             };
+
             // The action runs first, so that a simulation reports the flaws of a decision that will be proposed.
             (module.run)(&body.payload, context)?;
             overruled
@@ -201,7 +203,8 @@ fn with_proof(unsigned: &Unsigned, proof: Vec<u8>) -> Option<Unsigned> {
     Some(Unsigned { body, ..*unsigned })
 }
 
-/// Returns the id that a transaction has with an empty proof. It covers the chain id and every other field.
+/// Returns the value that binds a proof to its transaction: the transaction's id with an empty
+/// proof, which covers the chain id and every other field.
 fn binding(unsigned: &Unsigned) -> Option<Binding> {
     Some(with_proof(unsigned, Vec::new())?.id().0)
 }
@@ -237,6 +240,7 @@ pub fn launch(
     let upgrade = FirstUpgrade::find(genesis, sections.keys());
     let mut launch = Launch::with_upgrade(genesis, upgrade, before, Modules.parameters())?;
     let protocol = launch.protocol();
+
     let mut sections = sections.clone();
     for parameter in Modules.parameters() {
         let value = parameter
@@ -250,6 +254,7 @@ pub fn launch(
         }
     }
     sections.retain(|_, section| !section.is_empty());
+
     // Protocol 1 has no sections.
     for module in Modules::ALL
         .iter()
@@ -260,6 +265,7 @@ pub fn launch(
         (module.launch)(section, genesis, &mut launch)
             .map_err(|error| BadGenesis::Section(format!("[modules.{name}]: {error}")))?;
     }
+
     match sections.pop_first() {
         Some((name, section)) => Err(BadGenesis::Section(format!(
             "protocol {protocol} does not know {:?} under [modules.{name}]",

@@ -1,4 +1,4 @@
-//! Reads for the rules that both actions and queries apply.
+//! A common interface for reading state, so that actions and queries can share code.
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{AssetId, Context, ModuleParameter, Reader, Rule, StateError, Table, TableKey};
@@ -7,6 +7,7 @@ use super::error::{Code, Failure};
 
 pub(crate) type Read<T> = Result<T, StateError>;
 
+/// Read access to the state, through an action's `Context` or a query's `Reader`.
 pub(crate) trait Source {
     fn entry<K: TableKey, V: Encode + Decode<()>>(
         &self,

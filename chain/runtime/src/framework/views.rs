@@ -1,4 +1,4 @@
-//! What programs can learn about an action, an event or a result code without the state.
+//! Decodes and describes actions, events and result codes, without access to the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -23,6 +23,7 @@ pub fn check(body: &Body, protocol: u16) -> Result<(), String> {
     let check = |protocol| {
         find(body.module).and_then(|module| (module.action)(&body.payload, protocol).map(drop))
     };
+
     check(protocol).map_err(|code| match check(u16::MAX) {
         Ok(()) => format!(
             "the chain runs protocol {protocol}, which does not have this action; the council can activate the next \
@@ -97,14 +98,16 @@ pub fn cosigner_of(body: &Body) -> Option<AccountId> {
     action(body)?.cosigner()
 }
 
-/// Returns the transaction that first used the reference, if `receipt` is that of a retry without an effect.
+/// If `receipt` belongs to a retry that had no effect, returns the transaction that first used the
+/// reference.
 pub fn first_use(receipt: &Receipt) -> Option<TransactionId> {
     Modules::ALL
         .iter()
         .find_map(|module| (module.first_use)(receipt))
 }
 
-/// Returns a short human-readable description of a transaction body. [`description`] returns one in parts.
+/// Returns a short human-readable description of a transaction body. For a structured form, use
+/// [`description`].
 pub fn describe(body: &Body) -> String {
     match find(body.module) {
         Ok(_) => action(body).map_or_else(|| "malformed".into(), |action| action.summary()),
@@ -132,6 +135,7 @@ pub fn describe_event(event: &Event) -> Message {
             name
         ))
     };
+
     match &LedgerEvent::of(event) {
         Some(LedgerEvent::Transfer {
             asset,
@@ -247,6 +251,7 @@ pub fn schemas(all: &mut SchemaGenerator) -> Value {
             json!({ "description": about, "default": default, "minimum": min, "maximum": max, "since": since }),
         )
     };
+
     json!({
         "modules": BTreeMap::from_iter(modules.chain([ledger])),
         "parameters": BTreeMap::from_iter(Modules.parameters().iter().map(parameter)),
@@ -270,12 +275,14 @@ mod tests {
             BTreeSet::from_iter(all.iter().map(|module| module.name)).len(),
             all.len()
         );
+
         let codes = result_codes();
         assert!(codes.is_sorted_by(|one, next| one.code < next.code));
         assert_eq!(
             BTreeSet::from_iter(codes.iter().map(|result| result.name)).len(),
             codes.len()
         );
+
         for module in all {
             assert!(
                 module

@@ -41,6 +41,7 @@ pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
         .collect()
 }
 
+/// Describes the first account whose balance is less than the positions kept in it.
 pub(super) fn uncovered(state: Reader<'_>) -> Read<Option<String>> {
     let members = page(state, &ROSTER, 0..=u128::MAX, usize::MAX)?;
     let describe = |(account, asset): (AccountId, AssetId)| {

@@ -15,7 +15,7 @@ pub(crate) fn of_account(state: Reader<'_>, owner: AccountId, now_ms: u64) -> Re
         }
     }
 
-    // A frozen account can undo its payments, but can neither pay nor take out what secures others.
+    // A frozen account can undo its payments, but can neither pay nor withdraw collateral.
     let is_frozen = listing.frozen.contains(&owner);
     for position in &mut listing.found.positions {
         if is_frozen && !position.is_outgoing {
@@ -38,12 +38,13 @@ pub(crate) fn first_debt(
     Modules::ALL.iter().find_map(debt).transpose()
 }
 
-/// Returns the first account that has less than all positions in it, with the asset.
+/// Returns the first account and asset whose balance is less than the sum of the positions kept
+/// there.
 pub(crate) fn first_uncovered(
     state: Reader<'_>,
     members: &[AccountId],
 ) -> Read<Option<(AccountId, AssetId)>> {
-    // At this time, nothing has accrued beyond what the state records.
+    // Use time 0, so that nothing accrues beyond what the state records.
     let mut listing = Listing::new(state, Owners::All(members), 0)?;
     for module in Modules::ALL {
         (module.list_positions)(&mut listing)?;
@@ -54,5 +55,6 @@ pub(crate) fn first_uncovered(
             return Ok(Some((account, asset)));
         }
     }
+
     Ok(None)
 }

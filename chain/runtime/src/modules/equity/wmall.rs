@@ -46,7 +46,7 @@ pub(crate) const ESCROW: &str = "escrow";
 pub(crate) const STAKES: &str = "stakes";
 pub(crate) const BIDS: &str = "bids";
 
-/// Returns the accounts of these modules that no key signs for, each with a name for people.
+/// Returns the accounts of these modules that no key signs for, each with its display name.
 pub fn module_accounts() -> [(AccountId, &'static str); 13] {
     let mut own = crate::modules::accounts::declared()
         .filter(|(module, _)| (EQUITY_MODULE..=MALL_MODULE).contains(module));
@@ -114,8 +114,9 @@ pub(crate) fn is_handed_over(context: &Context<'_, '_>) -> bool {
     context.is_active(Rule::Association) && context.get(&HANDED_OVER, &()).is_some()
 }
 
-/// Pays a fee or a spread in POINT. From the listing on it is income, and counts towards the rewards of the merchant
-/// whose points were traded. Before, it goes to the ledger's fee account.
+/// Pays a fee or a spread in POINT. Once WMALL is listed, the payment is network income, and counts
+/// towards the rewards of the merchant whose points were traded. Until then it goes to the ledger's
+/// fee account.
 pub(crate) fn pay_income(
     context: &mut Context<'_, '_>,
     from: &AccountId,
@@ -125,6 +126,7 @@ pub(crate) fn pay_income(
     if units == 0 || !context.is_active(Rule::Dividends) || context.get(&LISTED, &()).is_none() {
         return pay_fee(context, from, units);
     }
+
     let income = context.payee(EQUITY_MODULE, INCOME);
     context.transfer((from, &income), point(context)?, units)?;
     merchant.map_or(Ok(()), |merchant| {

@@ -48,6 +48,7 @@ impl Module for Assets {
                     );
                     return Err(context.reject(Code::OutOfBounds, reason).into());
                 }
+
                 for (to, units) in outputs {
                     context.transfer((&sender, &to), asset, units)?;
                     move_cover(context, asset, sender, Some(to), units)?;
@@ -57,6 +58,7 @@ impl Module for Assets {
                 if !(1..=MAX_NAME).contains(&name.len()) || decimals > MAX_DECIMALS {
                     return Err(Code::OutOfBounds.into());
                 }
+
                 let id = context
                     .create_asset(name, decimals, sender)
                     .ok_or(Code::Overflow)?;
@@ -73,6 +75,7 @@ impl Module for Assets {
                 if context.is_active(Rule::BackedPoint) && context.get(&POINT, &()) == Some(asset) {
                     return Err(Error::BackedAsset.into());
                 }
+
                 context.burn(&sender, asset, units)?;
                 move_cover(context, asset, sender, None, units)?;
             }
@@ -87,6 +90,7 @@ impl Module for Assets {
                     let reason = "a scheduled transfer needs at least 1 unit and a time within the next ten years";
                     return Err(context.reject(Code::OutOfBounds, reason).into());
                 }
+
                 context.check_account(&to)?;
                 let waiting = context.payee(ASSETS_MODULE, SCHEDULED);
                 context.transfer((&sender, &waiting), asset, units)?;
@@ -98,6 +102,7 @@ impl Module for Assets {
                         until_ms: at_ms,
                     },
                 )?;
+
                 let due = encode(&(asset, to, units));
                 if context.is_active(Rule::NamedTimers) {
                     context.appoint(to);
@@ -107,12 +112,13 @@ impl Module for Assets {
                 }
             }
             Act::Cancel { transaction, at_ms } => {
-                // A freeze postpones the transfer.
+                // A freeze postpones the transfer, so it may still be pending after its due time.
                 let is_in_time = context.time.0 < at_ms || context.is_active(Rule::Freezes);
                 let due = context
                     .cancel_named(Priority::User, Time(at_ms), &(sender, transaction))
                     .filter(|_| is_in_time);
                 let (asset, _, units): Self::Due = decoded(&due.ok_or(Error::NotScheduled)?)?;
+
                 end_escrow(
                     context,
                     asset,
@@ -125,6 +131,7 @@ impl Module for Assets {
                 release(context, asset, sender, units)?;
             }
         }
+
         Ok(())
     }
 
@@ -137,13 +144,15 @@ impl Module for Assets {
     }
 }
 
-/// Pays out a scheduled transfer. Before protocol 5, that of a frozen sender returns to the sender.
+/// Pays out a scheduled transfer. Before protocol 5, a frozen sender's transfer is refunded
+/// instead.
 fn release(context: &mut Context<'_, '_>, asset: AssetId, to: AccountId, units: u64) -> Outcome {
     let to = if crate::members::is_frozen(context, &context.sender) {
         context.sender
     } else {
         to
     };
+
     let pot = context.pot(SCHEDULED);
     match to == context.sender {
         true => context.give_back((&pot, &to), asset, units)?,

@@ -231,7 +231,7 @@ impl Action for Act {
     }
 }
 
-/// Returns a parameter's value with its description, which has the unit.
+/// Returns a parameter's value with its description, which states the unit.
 fn parameter_value(name: &str, value: u64) -> Part {
     let known = wmall_ledger::Runtime::parameters(&crate::Modules)
         .iter()

@@ -13,7 +13,8 @@ pub(super) fn upgrade(
     support: &[Support],
     context: &mut Context<'_, '_>,
 ) -> Outcome {
-    // Until all validators are proven to know this action, the result must be that of a release that does not.
+    // Under protocol 1, some validators may not know this action. They fail it as `Malformed`, so
+    // every failure must have that code.
     let current = context.protocol();
     let fail = |failure: Failure| {
         if current == 1 {
@@ -22,6 +23,7 @@ pub(super) fn upgrade(
             failure
         }
     };
+
     if context.sender != council() {
         return Err(fail(Code::NotCouncil.into()));
     }
@@ -30,13 +32,16 @@ pub(super) fn upgrade(
             format!("the chain runs protocol {current}, so it cannot activate protocol {protocol}");
         return Err(context.reject(fail(Code::OutOfBounds.into()), reason));
     }
-    // Two thirds of the seats decide on an upgrade, so a single one must not be able to block it.
+
+    // Two thirds of the seats decide on an upgrade, so a single validator must not be able to block
+    // it.
     let keys = context.seats().keys;
     let mut tolerated = if is_handed_over(context) {
         faulty(keys.len())
     } else {
         0
     };
+
     for key in keys {
         let announced = support.iter().find(|support| support.key == key);
         if !announced.is_some_and(|support| support.covers(&context.chain, protocol)) {
@@ -51,6 +56,7 @@ pub(super) fn upgrade(
             return Err(context.reject(fail(Error::UnsupportedProtocol.into()), reason));
         }
     }
+
     Ok(context.upgrade()?)
 }
 
@@ -67,6 +73,7 @@ pub(super) fn change_members(
             )
             .into());
     }
+
     let seats = context.seats();
     for key in keys.iter().filter(|key| !seats.keys.contains(key)) {
         let ready = joining
@@ -76,9 +83,12 @@ pub(super) fn change_members(
         ensure(ready.is_valid(&context.chain, seats.epoch), Code::NotReady)?;
         ensure(context.set_address(key, &ready.address), Code::OutOfBounds)?;
     }
+
     Ok(context.change_seats(keys)?)
 }
 
+/// Registers every declared module account with the ledger, along with the payments that it
+/// accepts.
 pub(super) fn mark_accounts(context: &mut Context<'_, '_>) -> Result<(), Fault> {
     crate::modules::accounts::declared().try_for_each(|(module, account)| {
         context.mark_account(module, account.name, account.intake)

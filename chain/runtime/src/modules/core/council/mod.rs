@@ -34,14 +34,15 @@ impl Module for Council {
 
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&wmall_ledger::PREDECESSORS];
     type Act = Act;
-    /// Marks the accounts of the modules.
+    /// The only scheduled action is the migration that calls `mark_accounts`.
     type Due = ();
     type Event = ();
     type Query = Query;
     type Positions = NoPositions;
     type Section = Section;
 
-    /// Permits the accounts that the section lists, and those that the rest of the genesis names.
+    /// Grants permits to the accounts in the section, the council's members, and the issuers and
+    /// holders of the genesis assets.
     fn launch(
         section: Section,
         genesis: &Genesis,
@@ -61,6 +62,7 @@ impl Module for Council {
                 .map(|(holder, _)| *holder)
                 .chain([asset.issuer])
         });
+
         section
             .permits
             .into_iter()

@@ -30,6 +30,7 @@ pub(super) fn record_evidence(bytes: &[u8], context: &mut Context<'_, '_>) -> Ou
     evidence
         .verify(&context.chain, &set, &Zip215)
         .map_err(|_| Code::BadEvidence)?;
+
     let place = place(&evidence);
     if context
         .read::<[u8; 32]>(DUTIES_MODULE, EQUIVOCATIONS, &place)
@@ -38,6 +39,7 @@ pub(super) fn record_evidence(bytes: &[u8], context: &mut Context<'_, '_>) -> Ou
         let id = context.id.0;
         context.write(DUTIES_MODULE, EQUIVOCATIONS, &place, &id);
         context.emit("equivocation".into(), place);
+
         if let Some(key) = set
             .keys()
             .get(usize::from(evidence.seat.0))

@@ -37,6 +37,7 @@ impl Module for Duties {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let seats = context.seats();
         let key = *seats.key_of(&context.sender).ok_or(Code::NotValidator)?;
+
         match act {
             Act::Address(address) if context.set_address(&key, &address) => {}
             Act::Address(_) => return Err(Code::OutOfBounds.into()),

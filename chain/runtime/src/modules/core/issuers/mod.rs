@@ -22,8 +22,8 @@ use crate::modules::prelude::*;
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "IssuersSection")]
 pub(crate) struct Section {
-    /// Terms of the assets of the genesis. An asset that is not listed gets its name in capitals as its symbol, if
-    /// that is a valid and free one.
+    /// Terms of the genesis assets. An asset that is not listed gets its name in capitals as its
+    /// symbol, if that symbol is valid and unused.
     #[serde(default)]
     assets: Vec<FirstTerms>,
 }
@@ -71,6 +71,7 @@ impl Module for Issuers {
                     );
                     return Err(context.reject(Code::OutOfBounds, reason).into());
                 }
+
                 let asset = context
                     .create_asset(name, decimals, context.sender)
                     .ok_or(Code::Overflow)?;
@@ -86,6 +87,7 @@ impl Module for Issuers {
                     context.get(&ASSET_TERMS, &asset).is_none(),
                     Error::HasSymbol,
                 )?;
+
                 context.set_terms(
                     asset,
                     &AssetTerms {
@@ -114,6 +116,7 @@ impl Module for Issuers {
                 {
                     return Err(Error::NotFreezable.into());
                 }
+
                 context.set_frozen(asset, &account, frozen)?;
                 Event::Frozen {
                     asset,
@@ -122,6 +125,7 @@ impl Module for Issuers {
                 }
             }
         };
+
         emit(context, NAME, &event);
         Ok(())
     }
@@ -135,6 +139,7 @@ impl Module for Issuers {
             .map(AssetId)
             .zip(&genesis.assets)
             .collect();
+
         for FirstTerms {
             name,
             symbol,
@@ -161,6 +166,7 @@ impl Module for Issuers {
                     .map_err(|error| format!("{name:?}: {error}"))
             })?;
         }
+
         assets.iter().try_for_each(|(id, asset)| {
             launch.run(ISSUERS_MODULE, |context| {
                 let symbol = asset.name.to_ascii_uppercase();
@@ -170,6 +176,7 @@ impl Module for Issuers {
                 {
                     return Ok(());
                 }
+
                 context
                     .set_terms(
                         *id,
@@ -194,6 +201,7 @@ impl Module for Issuers {
             else {
                 continue;
             };
+
             if terms.cap.is_some_and(|cap| asset.supply > cap)
                 || state.get(&SYMBOLS, &terms.symbol)? != Some(id)
             {
@@ -202,6 +210,7 @@ impl Module for Issuers {
                 )));
             }
         }
+
         Ok(None)
     }
 }

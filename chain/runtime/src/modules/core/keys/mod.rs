@@ -28,6 +28,7 @@ impl Module for Keys {
         context
             .set_keys(keys, threshold)
             .map_err(|_| Code::BadKeys)?;
+
         if retires_a_key {
             let notice = KeyReplaced {
                 account,
@@ -41,7 +42,7 @@ impl Module for Keys {
     }
 }
 
-/// The request that tells modules to encrypt nothing more to an account's retired key.
+/// A request that tells modules to stop encrypting to an account's retired key.
 #[derive(Encode, Decode)]
 pub(crate) struct KeyReplaced {
     pub(crate) account: AccountId,
@@ -51,12 +52,14 @@ pub(crate) struct KeyReplaced {
 }
 
 impl KeyReplaced {
+    /// Sends the notice to the `private`, `mall` and `credentials` modules.
     pub(crate) fn announce(&self, context: &mut Context<'_, '_>) -> Outcome {
         [PRIVATE_MODULE, MALL_MODULE, CREDENTIALS_MODULE]
             .into_iter()
             .try_for_each(|module| call(context, module, self))
     }
 
+    /// Decodes a notice, which only the `keys` and `recovery` modules may send.
     pub(crate) fn received(caller: u16, request: &[u8]) -> Outcome<Self> {
         if [KEYS_MODULE, RECOVERY_MODULE].contains(&caller) {
             decoded(request)

@@ -38,7 +38,7 @@ pub enum Act {
     Sponsor { account: AccountId, units: u32 },
     /// A member ends its own membership. A merchant's deposit covers its points for the claim period.
     Leave,
-    /// The council lets a member sell reports on the shops that opt in, or ends that.
+    /// The council grants or withdraws a member's right to sell reports on the shops that opt in.
     SetDataProvider {
         account: AccountId,
         is_admitted: bool,
@@ -58,7 +58,7 @@ impl Act {
 pub(crate) enum Event {
     /// A member was admitted, or its status has changed.
     Member(Member),
-    /// A staff key has this right from now on, or none.
+    /// A staff key was given a right, or was removed if `right` is null.
     Staff {
         merchant: AccountId,
         account: AccountId,

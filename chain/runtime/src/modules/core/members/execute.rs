@@ -49,6 +49,7 @@ pub(crate) fn authorize(
     if may && sender != *merchant && context.is_active(Rule::Suspensions) {
         member.check_not_frozen(context)?;
     }
+
     if may {
         Ok(member)
     } else {
@@ -76,16 +77,19 @@ pub(crate) fn refill(context: &mut Context<'_, '_>, account: AccountId) -> Outco
     call(context, MEMBERS_MODULE, &Request::Refill(account))
 }
 
-/// A request of another module.
+/// A request from another module.
 #[derive(Encode, Decode)]
 pub(super) enum Request {
     Spend { merchant: AccountId, units: u64 },
     Refill(AccountId),
 }
 
+/// Gives an account a permit. Grants are counted, because an account can be a member and work for
+/// several merchants.
 fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     // A contract can be a till, although its account takes no plain transfers.
     context.check_not_reserved(account)?;
+
     let (count, had) = context
         .get(&GRANTS, account)
         .unwrap_or_else(|| (0, context.get(&PERMITS, account).is_some()));
@@ -93,6 +97,8 @@ fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     Ok(context.set_permit(account, true)?)
 }
 
+/// Undoes one `grant_permit`. Releasing the last grant removes the permit, unless the account had
+/// it before the first grant.
 fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     match context.get(&GRANTS, account) {
         Some((count @ 2.., had)) => context.put(&GRANTS, account, &(count.saturating_sub(1), had)),
@@ -110,15 +116,17 @@ fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome
 /// Freezes the account of a suspended member, and starts the claim period of a revoked one.
 fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let now_ms = context.time.0;
-    // A successor can skip protocol 4.
+    // A successor chain can skip protocol 4.
     if context.is_active(Rule::Freezes) && member.status == Status::Suspended {
         return freezes::freeze(context, &member.account, false);
     }
+
     if member.status == Status::Revoked {
         context.put(&LEFT_MS, &member.account, &now_ms);
         // A frozen key stays frozen.
         return Ok(());
     }
+
     context.delete(&LEFT_MS, &member.account);
     Ok(context.set_suspended(&member.account, member.status == Status::Suspended)?)
 }
@@ -142,6 +150,7 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, step: Migration) -> Outcome
             return update_staff_permits(context, &member(context, &account)?);
         }
     };
+
     let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
     if page.len() == PAGE {
         context.schedule_system(
@@ -151,6 +160,7 @@ pub(super) fn migrate(context: &mut Context<'_, '_>, step: Migration) -> Outcome
             }),
         );
     }
+
     page.into_iter().try_for_each(|(_, account)| {
         let member = member(context, &account)?;
         if member.status == Status::Suspended {
@@ -176,6 +186,7 @@ pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units:
     context.get(&PERMITS, &sponsor).ok_or(Fault::NotPermitted)?;
     context.check_account(account)?;
     require(context, units > 0, AMOUNT_RULE)?;
+
     let granted = context.grant_allowance(account, units.into())?;
     let (mut day, mut used) = context.get(&SPONSORED, &sponsor).unwrap_or_default();
     if !count_today(
@@ -187,6 +198,7 @@ pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units:
     ) {
         return Err(Error::SponsorQuota.into());
     }
+
     context.put(&SPONSORED, &sponsor, &(day, used));
     Ok(())
 }
@@ -195,7 +207,7 @@ fn has_idle_staff(context: &Context<'_, '_>, member: &Member) -> bool {
     context.is_active(Rule::Suspensions) && context.get(&IDLE_STAFF, &member.account).is_some()
 }
 
-/// Takes the permits of a suspended member's staff, and returns them when the suspension ends.
+/// Withdraws the permits of a suspended member's staff, and restores them when the suspension ends.
 fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let change = match (member.is_frozen(context), has_idle_staff(context, member)) {
         (true, false) => {
@@ -208,6 +220,7 @@ fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outco
         }
         _ => return Ok(()),
     };
+
     context
         .scan(&STAFF, positions(member.id, 0), MAX_STAFF)
         .iter()
@@ -221,6 +234,7 @@ fn save(context: &mut Context<'_, '_>, member: Member) -> Outcome {
         }
         update_staff_permits(context, &member)?;
     }
+
     context.put(&MEMBERS, &member.account, &member);
     emit(context, NAME, &Event::Member(member));
     Ok(())
@@ -232,9 +246,11 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
         is_text(&member.name, MAX_MEMBER_NAME),
         "a member's name has 1 to 64 bytes, without control characters",
     )?;
+
     member.roles.sort_by_key(|role| *role as u8);
     member.roles.dedup();
     require(context, !member.roles.is_empty(), "a member needs a role")?;
+
     let known = context.get(&MEMBERS, &member.account);
     if known
         .as_ref()
@@ -242,6 +258,7 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
     {
         grant_permit(context, &member.account)?;
     }
+
     if let Some(known) = known {
         member.id = known.id;
     } else {
@@ -261,7 +278,8 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
     save(context, member)
 }
 
-/// Returns the suspended and revoked members among the first 4,096, which one transaction can read.
+/// Returns the suspended and revoked members. Only the first 4,096 members are searched, so that
+/// one transaction can read them.
 pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
     let count = context.get(&LAST_ID, &()).unwrap_or(0).min(4096);
     let accounts = context
@@ -311,13 +329,14 @@ pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: 
     save(context, Member { status, ..member })
 }
 
-/// Before protocol 5, a suspension takes the place of the membership.
+/// Sets a member's status before protocol 5, where a suspension overwrites the status instead of
+/// being a separate flag.
 fn replace_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
     if member.status == Status::Revoked
         && status == Status::Suspended
         && context.is_active(Rule::Suspensions)
     {
-        // Otherwise a thief could escape the freeze by leaving.
+        // A revoked member can be suspended, or a thief could escape the freeze by leaving.
         grant_permit(context, &member.account)?;
     } else if member.status == Status::Revoked {
         return Err(already_revoked(context));
@@ -342,6 +361,7 @@ pub(super) fn leave(context: &mut Context<'_, '_>) -> Outcome {
         }
         .into());
     }
+
     set_status(context, member, Status::Revoked)
 }
 
@@ -357,6 +377,7 @@ pub(super) fn delegate(
         account != merchant.account,
         "a merchant cannot be its own staff",
     )?;
+
     let known = merchant.staff(context, &account);
     if known.is_none() {
         let count = context
@@ -369,6 +390,7 @@ pub(super) fn delegate(
         )?;
         grant_permit(context, &account)?;
     }
+
     let (day, used) = known
         .filter(|known| known.right == right)
         .map_or((0, 0), |known| (known.day, known.used));
@@ -383,6 +405,7 @@ pub(super) fn delegate(
             used,
         },
     );
+
     emit(
         context,
         NAME,
@@ -405,6 +428,7 @@ pub(super) fn dismiss(
         merchant.staff(context, &account).is_some(),
         "this account is not on the merchant's staff",
     )?;
+
     context.delete(&STAFF, &merchant.staff_position(&account));
     if context.is_active(Rule::KeyHistory) {
         context.put(&DISMISSED, &merchant.staff_position(&account), &{
@@ -421,6 +445,7 @@ pub(super) fn dismiss(
             right: None,
         },
     );
+
     if has_idle_staff(context, merchant) {
         Ok(())
     } else {
@@ -428,7 +453,8 @@ pub(super) fn dismiss(
     }
 }
 
-/// Whether an account is a suspended member's, even if the council has replaced its key. False before protocol 4.
+/// Whether an account belongs to a suspended member, even if the council has replaced its key.
+/// False before protocol 4.
 pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
     context.is_active(Rule::Suspensions)
         && member(context, account).is_ok_and(|member| member.is_frozen(context))

@@ -1,7 +1,7 @@
 //! Freezes members, independently of their membership. Needs protocol 5.
 //!
-//! The ledger keeps and enforces the flag. A member's status only shows it: `suspended` is an active
-//! membership that is frozen, and a member that has left stays `revoked`.
+//! The ledger stores and enforces the freeze. A member's status only reflects it: `suspended` is an
+//! active membership that is frozen, and a member that has left stays `revoked`.
 
 use wmall_ledger::{FREEZES, Freeze};
 
@@ -9,7 +9,8 @@ use super::state::{LEFT_MS, Member, Status};
 use crate::modules::prelude::*;
 use crate::points::PROGRAMS;
 
-/// Freezes a member with its points. If it is frozen already, its current key is locked out again.
+/// Freezes a member and its points. If the member is already frozen, its current key is locked out
+/// again.
 pub(super) fn freeze(
     context: &mut Context<'_, '_>,
     account: &AccountId,
@@ -38,7 +39,8 @@ fn freeze_since(
     )?)
 }
 
-/// Lifts a freeze. Customers could not sell during it, so it does not count towards a claim period.
+/// Lifts a freeze. Customers could not sell the member's points meanwhile, so the frozen time does
+/// not count towards a claim period.
 pub(super) fn unfreeze(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
     if let Some((freeze, left_ms)) = context
         .get(&FREEZES, account)
@@ -50,7 +52,7 @@ pub(super) fn unfreeze(context: &mut Context<'_, '_>, account: &AccountId) -> Ou
     Ok(context.unfreeze(account)?)
 }
 
-/// Returns the status that shows a membership and the flag.
+/// Derives a member's status from whether it has left and whether it is frozen.
 pub(super) fn status(context: &Context<'_, '_>, account: &AccountId, has_left: bool) -> Status {
     match (has_left, context.is_suspended(account)) {
         (true, _) => Status::Revoked,
@@ -59,11 +61,12 @@ pub(super) fn status(context: &Context<'_, '_>, account: &AccountId, has_left: b
     }
 }
 
-/// Converts a suspension of protocol 4, in which a new key had lifted the ledger's flag.
+/// Converts a protocol 4 suspension into a freeze. Under protocol 4, replacing the key cleared the
+/// ledger's flag.
 pub(super) fn adopt(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let is_locked_out = context.is_suspended(&member.account);
     if is_locked_out || member.status == Status::Suspended {
-        // Its start is not known, so no earlier signature of the locked key counts.
+        // The start of the suspension is unknown, so no earlier signature of the locked key counts.
         freeze_since(context, &member.account, 0, !is_locked_out)?;
     }
     Ok(())

@@ -93,11 +93,12 @@ impl Module for Members {
         }
     }
 
-    /// Serves [`spend`].
+    /// Serves [`spend`] and `refill`.
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE, EVM_MODULE].contains(&caller) {
             return Err(Fault::Forbidden.into());
         }
+
         let (merchant, units) = match decoded(request)? {
             Request::Spend { merchant, units } => (merchant, units),
             Request::Refill(account) => {
@@ -105,6 +106,7 @@ impl Module for Members {
                 return Ok(());
             }
         };
+
         let merchant = member(context, &merchant)?;
         let mut staff = merchant
             .staff(context, &context.sender)
@@ -118,6 +120,7 @@ impl Module for Members {
         ) {
             return Err(Error::DailyLimit.into());
         }
+
         context.put(&STAFF, &merchant.staff_position(&staff.account), &staff);
         Ok(())
     }

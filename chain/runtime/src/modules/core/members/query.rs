@@ -33,7 +33,8 @@ pub(crate) enum Query {
     },
     /// All staff of a merchant. A later release may add rights.
     AllStaff(AccountId),
-    /// Like `signs`, at an earlier time. It knows the keys and staff that were removed under protocol 5.
+    /// Like `signs`, but for an earlier time. It covers the keys and staff that were removed under
+    /// protocol 5.
     Signed {
         account: AccountId,
         author: AccountId,
@@ -64,12 +65,13 @@ pub(crate) enum Response {
     Chains(Vec<String>),
 }
 
-/// What an account does for others.
+/// An account's staff and governance roles.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Offices {
     /// The merchants that have the account on their staff.
     pub merchants: Vec<AccountId>,
-    /// Whether it is an active arbiter, or the account of a key of a council that still has its powers.
+    /// Whether the account is an active arbiter, or belongs to a council member while the council
+    /// still has its powers.
     pub governs: bool,
 }
 
@@ -93,7 +95,9 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
         .is_some_and(|member| member.check(Role::Arbiter).is_ok())
         || state.account(&council())?.is_some_and(has_key)
             && state.get(&HANDED_OVER, &())?.is_none();
-    // Each post on a staff is one grant, and so is a membership.
+
+    // Each staff post counts as one grant, as does a membership, so the search can stop once all
+    // posts are found.
     let grants = state
         .get(&GRANTS, account)?
         .map_or(0, |(count, _)| count as usize);
@@ -102,6 +106,7 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
             .is_some_and(|member| member.status != Status::Revoked)
             .into(),
     );
+
     let mut merchants = Vec::new();
     for (Position(id), merchant) in state.scan(
         &ROSTER,
@@ -121,6 +126,7 @@ pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateE
             break;
         }
     }
+
     Ok(Offices { merchants, governs })
 }
 
@@ -219,6 +225,8 @@ fn freeze_at(state: Reader<'_>, account: &AccountId, at_ms: u64) -> Read<Option<
     Ok((is_frozen && freeze.since_ms <= at_ms).then_some(freeze))
 }
 
+/// Whether `key` could sign for `account` at `at_ms`, as a key of `author`, who is the account
+/// itself or on its staff.
 fn has_signed(
     state: Reader<'_>,
     account: AccountId,

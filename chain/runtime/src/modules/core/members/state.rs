@@ -1,4 +1,4 @@
-//! Tables, parameters and limits of the members module.
+//! Tables, types and limits of the members module.
 
 use super::error::Error;
 use crate::modules::prelude::*;
@@ -12,14 +12,16 @@ pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "member
 
 /// The members' accounts, by id.
 pub(crate) const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
-/// The accounts of the data providers, by member id. It is not a [`Role`], which clients of 0.2.0 could not decode.
+/// The accounts of the data providers, by member id. This is a table because clients of 0.2.0 could
+/// not decode a new [`Role`].
 pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> =
     Table::new(MEMBERS_MODULE, "data-providers");
 /// The time at which each revoked member left. Needs protocol 4.
 pub(crate) const LEFT_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
 /// The day of each sponsor's last grant, and its total on that day.
 pub(super) const SPONSORED: Table<AccountId, (u64, u64)> = Table::new(MEMBERS_MODULE, "sponsored");
-/// The time at which each former member of a staff was removed, by its position there. Needs protocol 5.
+/// The time at which each former staff key was removed, by its position in `STAFF`. Needs protocol
+/// 5.
 pub(super) const DISMISSED: Table<Position, u64> = Table::new(MEMBERS_MODULE, "dismissed");
 pub(super) const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
 pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
@@ -54,11 +56,12 @@ pub enum Role {
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "MembershipStatus")]
 pub enum Status {
-    /// It may.
+    /// The member may do new business.
     Active,
-    /// It may not, until the council makes it active again.
+    /// The member may do no new business until the council reactivates it.
     Suspended,
-    /// It may not, and has lost its staff and its permit. Only a new admission ends this.
+    /// The member may do no new business, and has lost its staff and its permit. Only a new
+    /// admission ends this.
     Revoked,
 }
 
@@ -69,9 +72,10 @@ pub enum Status {
 pub enum Right {
     /// Award, reverse and redeem points, and offer links.
     Till,
-    /// Post rates, move the deposit and dispute statements.
+    /// Move the deposit, dispute statements, manage the shop's catalogue, refund orders, and refund
+    /// bills that were paid in POINT. Before protocol 4, also post rates.
     Finance,
-    /// Posts rates and sets the fee mode. Before protocol 4, `Finance` does that.
+    /// Post rates and set the fee mode. Before protocol 4, these need `Finance`.
     Rates,
 }
 

@@ -88,7 +88,7 @@ impl Act {
     }
 }
 
-/// Returns the hash of what a reference stands for.
+/// Hashes the content of an action, so that a retry can be told from a reused reference.
 pub(crate) fn content_of(value: &impl Encode) -> [u8; 32] {
     blake3::derive_key("wmall 2026 reference v1", &encode(value))
 }
@@ -140,6 +140,7 @@ impl Action for Act {
             }
             Self::Void { hold } => say!("[Void|Voided] hold {hold}", hold),
         };
+
         let Note { memo, reference } = self.note().cloned().unwrap_or_default();
         sentence.note("memo", memo).reference(&reference)
     }

@@ -47,6 +47,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
                 let reason = format!("a hold must last between 1 ms and {days} days");
                 return Err(context.reject(Code::OutOfBounds, reason).into());
             }
+
             let until_ms = context.time.plus(duration_ms).0;
             begin_escrow(context, asset, Escrow { units, until_ms })?;
             return Ok(Some(context.place_hold(HoldTerms {
@@ -57,7 +58,8 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
                 until_ms,
             })?));
         }
-        // Only a key from the council can act for a suspended member. It takes back what a thief has reserved.
+        // A suspended member may void its own holds, to take back what a thief has reserved. Only a
+        // replacement key from the council can sign this.
         Act::Void { hold }
             if is_suspended(context, &sender) && context.hold(hold)?.payer == sender =>
         {
@@ -97,6 +99,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         }
         Act::Void { hold } => void(context, hold)?,
     }
+
     Ok(None)
 }
 
@@ -114,7 +117,8 @@ fn void(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
     Ok(context.void(hold)?)
 }
 
-/// Runs `first_use` and stores the sender's reference, unless it has been used.
+/// Runs `first_use` and stores the sender's reference. If the reference is already used, emits
+/// `Repeated` for the same content, and fails for different content.
 pub(super) fn use_reference(
     context: &mut Context<'_, '_>,
     reference: String,
@@ -150,6 +154,7 @@ pub(crate) fn once(
     if reference.is_empty() {
         return action(context);
     }
+
     require(context, is_text(reference, MAX_REFERENCE), REFERENCE_RULE)?;
     let is_new = context
         .get(&REFERENCES, &(context.sender, reference.into()))

@@ -58,6 +58,7 @@ impl Module for Payments {
             );
             return Err(context.reject(Code::OutOfBounds, reason).into());
         }
+
         if reference.is_empty() {
             return apply(&act, context).map(drop);
         }
@@ -66,7 +67,7 @@ impl Module for Payments {
         })
     }
 
-    /// Uses a reference of the sender for any other module; see [`once`].
+    /// Records a reference of the sender on behalf of any other module; see [`once`].
     fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         let (reference, content) = decoded(request)?;
         use_reference(context, reference, content, |_| Ok(None))

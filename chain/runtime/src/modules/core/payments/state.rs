@@ -1,4 +1,4 @@
-//! Tables, parameters and limits of the payments module.
+//! Tables, types and limits of the payments module.
 
 use crate::modules::prelude::*;
 

@@ -37,6 +37,7 @@ impl Module for Records {
             );
             return Err(context.reject(Code::OutOfBounds, reason).into());
         }
+
         context.emit(
             topic,
             encode(&Recorded {

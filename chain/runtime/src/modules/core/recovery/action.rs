@@ -10,7 +10,8 @@ use crate::modules::prelude::*;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// Makes `key` the sender's only key. Its reader key and its shop's address key change too, if it has them.
+    /// Makes `key` the sender's only key. The sender's reader key and its shop's address key are
+    /// replaced too, if they are set.
     Rotate {
         #[serde(with = "Hexadecimal")]
         key: PublicKey,
@@ -21,7 +22,8 @@ pub enum Act {
     },
     /// Names the sender's guardians. An empty list removes them.
     SetGuardians(Guardians),
-    /// A guardian, or for a member the council, asks that `key` replace an account's keys after a delay.
+    /// Requests that `key` replace an account's keys after a delay. The sender is a guardian or,
+    /// for a member, the council.
     Recover {
         account: AccountId,
         #[serde(with = "Hexadecimal")]

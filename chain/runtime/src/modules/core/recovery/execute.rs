@@ -18,7 +18,8 @@ fn load(context: &Context<'_, '_>, account: &AccountId) -> Protection {
     context.get(&PROTECTIONS, account).unwrap_or_default()
 }
 
-/// Stores a protection, and keeps one timer for each request that has a time.
+/// Stores an account's guardians and requests, and reschedules the timers of the requests that have
+/// a due time.
 fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protection) {
     for at_ms in load(context, account)
         .requests
@@ -27,6 +28,7 @@ fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protect
     {
         context.cancel_named(Priority::User, Time(at_ms), account);
     }
+
     for at_ms in protection
         .requests
         .iter()
@@ -34,6 +36,7 @@ fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protect
     {
         context.schedule_named(Priority::User, Time(at_ms), account, encode(account));
     }
+
     if protection.guardians.accounts.is_empty() && protection.requests.is_empty() {
         context.delete(&PROTECTIONS, account);
     } else {
@@ -68,6 +71,7 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
         threshold,
         delay_s,
     } = &guardians;
+
     let are_others = BTreeSet::from_iter(accounts).len() == accounts.len()
         && !accounts.contains(&owner)
         && !accounts.contains(&council());
@@ -76,6 +80,7 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
         are_others && accounts.len() <= MAX_GUARDIANS,
         "guardians are up to 8 different accounts, other than the owner and the council",
     )?;
+
     let is_valid = (1..=accounts.len()).contains(&usize::from(*threshold))
         && (1..=366 * DAY_S).contains(&u64::from(*delay_s));
     require(
@@ -83,10 +88,12 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
         is_valid || accounts.is_empty(),
         "the threshold is between 1 and the number of guardians, and the delay 1 s to a year",
     )?;
+
     for guardian in accounts {
         context.check_account(guardian)?;
         context.appoint(*guardian);
     }
+
     save(
         context,
         &owner,
@@ -98,6 +105,8 @@ pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians)
     Ok(())
 }
 
+/// Records the sender's request for a new key, in place of its earlier request. The delay starts at
+/// once for the council, and for guardians once enough of them name the same key.
 pub(super) fn request(
     context: &mut Context<'_, '_>,
     account: &AccountId,
@@ -109,6 +118,7 @@ pub(super) fn request(
         guardians,
         requests,
     } = &mut protection;
+
     if by == council() {
         require(
             context,
@@ -118,18 +128,21 @@ pub(super) fn request(
     } else if !guardians.accounts.contains(&by) || context.is_suspended(account) {
         return Err(Error::NotGuardian.into());
     }
+
     if requests
         .iter()
         .any(|known| known.by == by && known.key == key)
     {
         return Ok(());
     }
+
     requests.retain(|known| known.by != by);
     requests.push(KeyRequest {
         by,
         key,
         due_ms: (by == council()).then(|| after(context, &DELAY)),
     });
+
     // A guardian that changes its mind can take a key below the threshold again.
     let keys = Vec::from_iter(
         requests
@@ -146,6 +159,7 @@ pub(super) fn request(
             keys.iter().filter(|key| **key == known.key).count() >= guardians.threshold.into();
         known.due_ms = is_agreed.then(|| known.due_ms.unwrap_or(due_ms));
     }
+
     save(context, account, &protection);
     Ok(())
 }
@@ -153,6 +167,7 @@ pub(super) fn request(
 /// Carries out the request that is due.
 pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
     let mut protection = load(context, &account);
+
     // Whoever stole a suspended member's key may have chosen its guardians.
     if context.is_suspended(&account) {
         protection.guardians = Guardians::default();
@@ -161,6 +176,7 @@ pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outco
             .retain(|request| request.by == council());
         save(context, &account, &protection);
     }
+
     let due = protection
         .requests
         .iter()
@@ -178,7 +194,8 @@ pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outco
     })
 }
 
-/// Whether an account has acted as a member. An admission alone needs no consent, so it must not give the council a key.
+/// Whether an account has acted as a member. Admission needs no consent, so admission alone must
+/// not let the council replace an account's key.
 fn has_joined(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
     let at = Position(members::member(context, account)?.id.into());
     Ok(*account != council()

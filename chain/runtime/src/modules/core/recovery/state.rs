@@ -17,7 +17,7 @@ pub struct Guardians {
     pub accounts: Vec<AccountId>,
     /// How many of them must ask for the same key.
     pub threshold: u8,
-    /// The time in which the owner can then object.
+    /// The time in which the owner can object once the threshold is reached, in seconds.
     pub delay_s: u32,
 }
 

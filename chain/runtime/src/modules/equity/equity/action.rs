@@ -79,6 +79,7 @@ impl Action for Act {
                 .note("committee", Part::keys(&committee.keys))
                 .note("threshold", committee.threshold)
         };
+
         match self {
             Self::Create {
                 symbol,

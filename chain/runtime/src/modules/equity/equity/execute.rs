@@ -24,6 +24,7 @@ pub(super) fn set_committee(
 
 pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Beneficiaries) -> Outcome {
     ensure(context.get(&WMALL, &()).is_none(), Error::HasWmall)?;
+
     let unreleased = context.pot(UNRELEASED);
     let asset = context
         .create_asset("WMALL".into(), WMALL_DECIMALS, unreleased)
@@ -36,6 +37,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
             freezable: false,
         },
     )?;
+
     let of_ledger = [fee_pot(), held(), crate::assets::scheduled()];
     context.open_stream(
         asset,
@@ -48,6 +50,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
     if context.is_active(Rule::IdleModuleAccounts) {
         exclude_modules(context)?;
     }
+
     context.issue(&unreleased, asset, WMALL_SUPPLY)?;
     pay(
         context,
@@ -56,6 +59,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
         asset,
         Allocation::Validators.total(),
     )?;
+
     let accounts = [
         to.financing,
         to.community,
@@ -68,6 +72,7 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
     accounts
         .iter()
         .try_for_each(|account| context.check_account(account))?;
+
     let grant = |(allocation, beneficiary)| Grant {
         allocation,
         beneficiary,
@@ -86,12 +91,13 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
     Ok(())
 }
 
-/// Releases all that is due, and schedules the next quarter's release.
+/// Releases the vested part of each allocation, and schedules the next quarter's release.
 pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
     let (asset, listed_ms) = context
         .get(&WMALL, &())
         .zip(context.get(&LISTED, &()))
         .ok_or(Error::NoWmall)?;
+
     let mut grants = context.get(&GRANTS, &()).unwrap_or_default();
     let unreleased = context.pot(UNRELEASED);
     for grant in &mut grants {
@@ -106,6 +112,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
         grant.released = due;
     }
     context.put(&GRANTS, &(), &grants);
+
     if month < LAST_MONTH {
         let month = month.saturating_add(3);
         context.schedule_system(
@@ -122,10 +129,12 @@ pub(super) fn schedule_split(context: &mut Context<'_, '_>) {
 
 pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {
     ensure(context.get(&LISTED, &()).is_none(), Error::AlreadyListed)?;
+
     let now_ms = context.time.0;
     context.put(&LISTED, &(), &now_ms);
     release(context, 0)?;
     schedule_split(context);
+
     [REWARDS_MODULE, GOV_MODULE]
         .into_iter()
         .try_for_each(|module| Request::Start.send(context, module))

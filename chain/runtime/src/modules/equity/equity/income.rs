@@ -6,7 +6,7 @@ use crate::modules::prelude::*;
 use crate::point::{POINT, point};
 use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed, treasury};
 
-/// What has become of the income so far.
+/// The running totals of the income splits.
 pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income");
 
 /// The totals of all splits, in units of POINT.
@@ -14,13 +14,13 @@ pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income")
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
 pub struct Income {
-    /// What went to the holders.
+    /// The total allocated to dividends.
     #[serde(with = "Decimal")]
     pub dividends: u64,
-    /// What went to the buyback.
+    /// The total allocated to the buyback.
     #[serde(with = "Decimal")]
     pub buyback: u64,
-    /// What went to the treasury.
+    /// The total paid to the treasury.
     #[serde(with = "Decimal")]
     pub treasury: u64,
     /// The dividends that holders have claimed.
@@ -41,6 +41,7 @@ pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
     let (Some(point), income) = (context.get(&POINT, &()), context.pot(INCOME)) else {
         return Ok(());
     };
+
     let [dividends, buyback, rest] = parts(context, context.holding(&income, point).balance);
     let of_buyback = pot(MARKET_MODULE, BUYBACK);
     for (to, units) in [
@@ -51,11 +52,13 @@ pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
         pay(context, &income, &to, point, units)?;
     }
     context.fund_stream(dividends, Time(after(context, &PERIOD)))?;
+
     let mut totals = context.get(&INCOME_TOTALS, &()).unwrap_or_default();
     totals.dividends = totals.dividends.saturating_add(dividends);
     totals.buyback = totals.buyback.saturating_add(buyback);
     totals.treasury = totals.treasury.saturating_add(rest);
     context.put(&INCOME_TOTALS, &(), &totals);
+
     if context.holding(&of_buyback, point).balance == 0 {
         return Ok(());
     }
@@ -68,6 +71,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
     let dividends = context.pot(DIVIDENDS);
     let units = context.take_accrued(&holder)?;
     ensure(units != 0, Error::NoDividend)?;
+
     let totals = context.get(&INCOME_TOTALS, &()).unwrap_or_default();
     context.put(
         &INCOME_TOTALS,
@@ -77,5 +81,6 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
             ..totals
         },
     );
+
     pay(context, &dividends, &holder, point(context)?, units)
 }

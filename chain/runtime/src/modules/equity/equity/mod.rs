@@ -89,6 +89,7 @@ impl Module for Equity {
         let Some(Overview { income, .. }) = overview(state)? else {
             return Ok(None);
         };
+
         let point = state.get(&POINT, &())?;
         let funds = point.map_or(Ok(0), |point| {
             balance(state, &pot(EQUITY_MODULE, DIVIDENDS), point)

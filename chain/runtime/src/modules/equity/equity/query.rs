@@ -63,12 +63,14 @@ pub(super) fn overview(state: Reader<'_>) -> Result<Option<Overview>, StateError
     let Some(asset) = state.get(&WMALL, &())? else {
         return Ok(None);
     };
+
     let point = state.get(&POINT, &())?;
     let held = |account: AccountId, asset: Option<AssetId>| {
         asset
             .map_or(Ok(0), |asset| balance(state, &account, asset))
             .map(|units| units as u64)
     };
+
     let allocation = Allocation::Validators;
     let beneficiary = pot(REWARDS_MODULE, VALIDATORS);
     let mut grants = state.get(&GRANTS, &())?.unwrap_or_default();
@@ -80,6 +82,7 @@ pub(super) fn overview(state: Reader<'_>) -> Result<Option<Overview>, StateError
         beneficiary,
         released,
     });
+
     Ok(Some(Overview {
         asset,
         listed_ms: state.get(&LISTED, &())?,

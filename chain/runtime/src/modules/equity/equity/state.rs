@@ -1,9 +1,9 @@
-//! Tables, parameters and limits of the equity module.
+//! Tables and types of the equity module.
 
 use super::vesting::Allocation;
 use crate::modules::prelude::*;
 
-/// The allocations that have one beneficiary, which are all but the validators'.
+/// The grants of all allocations except the validators', which has no single beneficiary.
 pub const GRANTS: Table<(), Vec<Grant>> = Table::new(EQUITY_MODULE, "grants");
 
 /// An allocation with its progress.

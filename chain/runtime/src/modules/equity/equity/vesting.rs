@@ -25,7 +25,7 @@ pub enum Allocation {
     Validators,
 }
 
-/// Returns the same day and time of day that many calendar months later, in UTC. A day that the month lacks becomes
+/// Adds calendar months to a time, in UTC. If the target month is too short, the day is clamped to
 /// its last day.
 pub fn months_after(start_ms: u64, months: u32) -> u64 {
     let later = || {
@@ -35,6 +35,7 @@ pub fn months_after(start_ms: u64, months: u32) -> u64 {
             .checked_sub(1)?;
         let year = start.year().checked_add((count / 12) as i32)?;
         let month = Month::January.nth_next((count % 12) as u8);
+
         let date =
             Date::from_calendar_date(year, month, start.day().min(month.length(year))).ok()?;
         let seconds = u64::try_from(start.replace_date(date).unix_timestamp()).ok()?;
@@ -73,6 +74,7 @@ impl Allocation {
         let Some(quarters) = (passed.count() as u64).checked_sub(1) else {
             return 0;
         };
+
         match self {
             Self::Financing if quarters < 2 => self.total() / 10,
             Self::Financing => self.total(),

@@ -27,7 +27,8 @@ pub enum Act {
         #[serde(with = "Decimal")]
         units: u64,
     },
-    /// The council puts a member into a controlling group, or with an empty name into none.
+    /// The council assigns a member to a controlling group. An empty name removes the member from
+    /// its group.
     SetGroup { member: AccountId, group: String },
     /// A member stands for election with this validator, and locks its stake.
     Stand(Node),
@@ -49,7 +50,8 @@ pub enum Act {
     },
     /// Cancels a proposal that has passed and is not executed yet. It is a protective measure of the seats.
     Cancel { proposal: u64 },
-    /// Like `Propose`, for a vote by weight among options, which an approved script counts.
+    /// Like `Propose`, but opens a weighted vote among several options. An approved script counts
+    /// the ballots.
     ProposePoll {
         motion: Motion,
         script: u32,

@@ -86,7 +86,7 @@ pub(super) fn candidates(context: &Context<'_, '_>) -> Vec<Candidate> {
     context.get(&CANDIDATES, &()).unwrap_or_default()
 }
 
-/// Whether a key is that of an active member's current node, which validators accept as a follower.
+/// Whether a key belongs to an active member's current node, which validators accept as a follower.
 ///
 /// # Errors
 ///
@@ -95,6 +95,7 @@ pub fn may_follow(state: Reader<'_>, key: &PublicKey) -> Result<bool, StateError
     let Some(NodeOwner { member, .. }) = state.get(&NODES, key)? else {
         return Ok(false);
     };
+
     let is_active = state
         .get(&MEMBERS, &member)?
         .is_some_and(|member| member.status == Status::Active);
@@ -103,7 +104,7 @@ pub fn may_follow(state: Reader<'_>, key: &PublicKey) -> Result<bool, StateError
         && state.get(&OFFENDERS, key)?.is_none())
 }
 
-/// Makes a node the sender's current one.
+/// Verifies a node's statement, and makes the node the sender's current node.
 fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
     let member = context.sender;
     let known = context.get(&NODES, &node.key);
@@ -114,6 +115,7 @@ fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
     {
         return Err(Error::BadNode.into());
     }
+
     context.put(
         &NODES,
         &node.key,
@@ -134,6 +136,7 @@ pub(super) fn follow(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
     {
         return Err(Error::AlreadyCandidate.into());
     }
+
     register(context, node, 0)
 }
 
@@ -146,15 +149,17 @@ pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
             .is_some_and(|next| next.keys.contains(key))
 }
 
-/// Lists the sender as a candidate, or replaces its details, and locks what its stake lacks.
-/// Returns whether the member has a seat under another key.
+/// Lists the sender as a candidate, or replaces its details, and locks enough WMALL to cover the
+/// stake. Returns whether the member has a seat under another key.
 pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> {
     let member = active_sender(context)?.account;
     let stake = context.parameter(&STAKE);
     let mut all = candidates(context);
+
     register(context, &node, stake)?;
     let locked = Lock::of(context, &member).locked;
     locks::set(context, locked.max(stake))?;
+
     let candidate = Candidate {
         member,
         key: node.key,
@@ -178,6 +183,7 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> 
         None if count >= MAX_CANDIDATES => return Err(Error::TooManyCandidates.into()),
         None => all.push(candidate),
     }
+
     context.put(&CANDIDATES, &(), &all);
     Ok(has_moved)
 }
@@ -196,7 +202,8 @@ pub(super) fn retire(
     Ok(())
 }
 
-/// Stores the candidates. A retiring one stays, with its stake, while any of its keys has a seat.
+/// Stores the candidates without the retired ones. A retiring candidate stays, with its stake,
+/// while any of its keys has a seat.
 pub(super) fn save_without_retired(
     context: &mut Context<'_, '_>,
     seats: &wmall_ledger::Seats,
@@ -213,12 +220,13 @@ pub(super) fn save_without_retired(
     context.put(&CANDIDATES, &(), &all);
 }
 
-/// Bars a key for good, and burns part of its stake. The next roll call takes its seat. Returns the member that was
-/// punished, if any.
+/// Bans a key permanently, and burns part of its stake. The key loses its seat at the next roll
+/// call. Returns the member that was punished, if any.
 pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<Option<AccountId>> {
     if context.get(&OFFENDERS, key).is_some() {
         return Ok(None);
     }
+
     context.put(&OFFENDERS, key, &());
     if candidates(context)
         .iter()
@@ -226,6 +234,7 @@ pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<
     {
         retire(context, |candidate| candidate.key == *key)?;
     }
+
     let Some(NodeOwner { member, stake }) = context.get(&NODES, key) else {
         return Ok(None);
     };

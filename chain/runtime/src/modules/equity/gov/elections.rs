@@ -13,7 +13,8 @@ use crate::modules::prelude::*;
 
 /// The election that is open, or else the last one.
 pub const ELECTION: Table<(), Election> = Table::new(GOV_MODULE, "election");
-/// The candidates that got votes in the last election that had any, best first, and one per group.
+/// The result of the last election that had votes: the candidates with votes, best first, and at
+/// most one per controlling group.
 pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking");
 /// Each voter's last ballot: the election's number, the weight, and the candidates.
 const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> =
@@ -50,6 +51,7 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
     let from_ms = context.time.0;
     let until_ms = after(context, &BALLOT);
     let next_ms = after(context, &TERM).max(until_ms);
+
     context.put(
         &ELECTION,
         &(),
@@ -61,26 +63,30 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
             votes: Vec::new(),
         },
     );
+
     locks::open_vote(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
     context.schedule_system(Time(next_ms), encode(&Due::OpenElection));
 }
 
-/// Replaces the ballot of the sender's voter.
+/// Casts or replaces the ballot of the sender, or of its controlling group.
 pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Outcome {
     if context.is_active(Rule::ActiveElectorate) {
         crate::members::active_sender(context)?;
     }
+
     let mut election = context
         .get(&ELECTION, &())
         .filter(|open| context.time.0 < open.until_ms)
         .ok_or(Error::NoElection)?;
+
     let is_valid = chosen.len() <= MAX_SEATS && BTreeSet::from_iter(&chosen).len() == chosen.len();
     require(
         context,
         is_valid,
         "a ballot names up to 21 different candidates",
     )?;
+
     let standing = candidates(context)
         .into_iter()
         .filter(|candidate| !candidate.is_retiring);
@@ -90,6 +96,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
         .get(&BALLOTS, &voter)
         .filter(|(number, ..)| *number == election.number);
     let (_, earlier_weight, earlier) = earlier.unwrap_or_default();
+
     // The votes for a candidate that has withdrawn are kept, in case it stands again.
     for member in &chosen {
         *votes.get_mut(member).ok_or(Error::NotCandidate)? = weight;
@@ -106,6 +113,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
             .or_insert(others);
     }
     election.votes = votes.into_iter().filter(|(_, sum)| *sum > 0).collect();
+
     if context.is_active(Rule::Turnout) {
         context.put(
             &CAST,
@@ -117,18 +125,21 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
                 .saturating_add(weight),
         );
     }
+
     context.put(&BALLOTS, &voter, &(election.number, weight, chosen));
     context.put(&ELECTION, &(), &election);
     Ok(())
 }
 
-/// Ranks the candidates. A tie goes to the one that stood first.
+/// Closes the election and ranks the candidates. A tie goes to the candidate that stood first.
 pub(super) fn close(context: &mut Context<'_, '_>) {
     let election = context.get(&ELECTION, &()).unwrap_or_default();
     let mut votes = BTreeMap::from_iter(election.votes);
     let mut vacancies = None;
+
     if context.is_active(Rule::Turnout) {
-        // An election that was open at the upgrade has uncounted ballots.
+        // If the election was open during the upgrade, `CAST` misses the earlier ballots. The
+        // highest vote total is then a lower bound on the turnout.
         let cast = votes
             .values()
             .copied()
@@ -149,10 +160,12 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
 
         let has_turnout = cast >= portion(locks::active_weight(context), turnout_bps(), BPS);
         votes.retain(|_, own| has_turnout && *own >= portion(cast, support_bps(), BPS));
+
         vacancies = context.get(&VACANCIES, &());
         context.delete(&CAST, &());
         context.delete(&VACANCIES, &());
     }
+
     let standing = Vec::from_iter(
         candidates(context)
             .into_iter()
@@ -165,6 +178,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             .filter(|id| votes.contains_key(id)),
     );
     ranking.sort_by_key(|member| Reverse(votes.get(member)));
+
     let mut groups = BTreeSet::new();
     let elected = vacancies
         .and_then(|_| context.get(&RANKING, &()))
@@ -182,6 +196,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             .map(|member| Lock::of(context, member).voter(member)),
     );
     ranking.retain(|member| groups.insert(Lock::of(context, member).voter(member)));
+
     if let Some(count) = vacancies {
         ranking.truncate(count.into());
         ranking = [elected, ranking].concat();
@@ -192,12 +207,14 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             &(ranking.len().max(context.seats().keys.len()) as u8),
         );
     }
+
     if !ranking.is_empty() {
         context.put(&RANKING, &(), &ranking);
     }
 }
 
-/// Takes a member out of the result in force, so that it cannot return with another key before the next election.
+/// Removes a member from the current ranking, so that it cannot return with another key before the
+/// next election.
 pub(super) fn disqualify(context: &mut Context<'_, '_>, member: &AccountId) {
     if let Some(mut ranking) = context.get(&RANKING, &()) {
         ranking.retain(|ranked| ranked != member);
@@ -220,6 +237,7 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
     else {
         return;
     };
+
     context.put(
         &ELECTION,
         &(),
@@ -232,11 +250,13 @@ pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) 
         },
     );
     context.put(&VACANCIES, &(), &(vacancies as u8));
+
     locks::open_vote(context, until_ms);
     context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
 }
 
-/// Lets a member's new key take over its seat, also if nobody elected the member to it.
+/// Adds a member to the ranking, so that its new key can take over its seat even if the member was
+/// never elected.
 pub(super) fn keep_seat(context: &mut Context<'_, '_>, member: AccountId) {
     let mut ranking = context.get(&RANKING, &()).unwrap_or_default();
     if !ranking.contains(&member) {

@@ -14,6 +14,7 @@ pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
         has_powers,
         "the council has already handed over its powers",
     )?;
+
     let now_ms = context.time.0;
     context.put(&HANDED_OVER, &(), &now_ms);
     elections::open(context);

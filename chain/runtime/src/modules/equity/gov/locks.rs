@@ -12,7 +12,7 @@ use crate::wmall::{LOCKS, ONE_WMALL, listed};
 
 /// Each member's locked WMALL.
 pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
-/// The groups, and the members that are in none; see [`Lock::voter`].
+/// The voters: controlling groups, and members without a group; see [`Lock::voter`].
 pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
 /// The sum of all voters' weights.
 pub(super) const TOTAL_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
@@ -66,7 +66,7 @@ pub struct Lock {
     pub group: String,
 }
 
-/// A group, or a member that is in none.
+/// The holder of one vote: a controlling group, or a member without a group.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -74,9 +74,11 @@ pub struct Voter {
     /// The units that its members have locked.
     #[serde(with = "Decimal")]
     pub locked: u64,
-    /// The square root of that in WMALL, up to the cap, as of its last change or vote.
+    /// The square root of `locked` in whole WMALL, up to the cap, as of the voter's last change or
+    /// vote.
     pub weight: u64,
-    /// When a member with locked WMALL last joined it. It has no weight in votes that were open then.
+    /// When a member with locked WMALL last joined this voter. The voter has no weight in votes
+    /// that were open at that time.
     pub regrouped_ms: u64,
 }
 
@@ -100,6 +102,7 @@ fn inactive_weight(context: &Context<'_, '_>) -> u64 {
             voter.locked = voter.locked.saturating_sub(lock.locked);
         }
     }
+
     voters
         .values()
         .map(|voter| voter.weight.saturating_sub(weight(context, voter.locked)))
@@ -113,6 +116,7 @@ fn update(context: &mut Context<'_, '_>, id: &AccountId, change: impl FnOnce(&mu
         .get(&TOTAL_WEIGHT, &())
         .unwrap_or(0)
         .saturating_sub(voter.weight);
+
     change(&mut voter);
     voter.weight = weight(context, voter.locked);
     context.put(&TOTAL_WEIGHT, &(), &others.saturating_add(voter.weight));
@@ -141,6 +145,7 @@ impl Lock {
         update(context, &before.voter(member), |voter| {
             voter.locked = voter.locked.saturating_sub(before.locked)
         });
+
         let regrouped_ms = if before.group != self.group && self.locked > 0 {
             context.time.0
         } else {
@@ -150,6 +155,7 @@ impl Lock {
             voter.locked = voter.locked.saturating_add(self.locked);
             voter.regrouped_ms = voter.regrouped_ms.max(regrouped_ms);
         });
+
         context.put(&LOCKED, member, self);
         Ok(context.set_deposited(&pot, member, add(self.locked, self.unlocking)?)?)
     }
@@ -171,7 +177,8 @@ pub(super) fn weigh(context: &mut Context<'_, '_>, opened_ms: u64) -> Outcome<(A
     Ok((id, weight))
 }
 
-/// Records the rules of a vote by weight, and keeps WMALL that is unlocked from now on until its end.
+/// Records the rules of a weighted vote. WMALL that is unlocked from now on does not return before
+/// `until_ms`.
 pub(super) fn open_vote(context: &mut Context<'_, '_>, until_ms: u64) {
     if context.is_active(Rule::FixedVoteRules) {
         context.put(
@@ -191,6 +198,7 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     let member = context.sender;
     let pot = context.pot(LOCKS);
     let mut lock = Lock::of(context, &member);
+
     if let Some(less @ 1..) = lock.locked.checked_sub(units) {
         let mut at_ms = after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0));
         if context.is_active(Rule::SeparateUnlocks) {
@@ -205,6 +213,7 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
         } else {
             at_ms = at_ms.max(lock.unlock_ms);
         }
+
         lock.unlocking = add(lock.unlocking, less)?;
         lock.unlock_ms = at_ms.max(lock.unlock_ms);
         context.schedule(Time(at_ms), encode(&Due::Unlock(member)));
@@ -218,6 +227,7 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
             units.saturating_sub(lock.locked),
         )?;
     }
+
     Lock {
         locked: units,
         ..lock
@@ -225,11 +235,13 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     .save(context, &member)
 }
 
-/// Returns a member's unlocking WMALL, unless a later unlock has postponed that.
+/// Pays back a member's WMALL whose unlock is due. Before protocol 4, a later unlock postpones all
+/// of it.
 pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
     let lock = Lock::of(context, member);
     let pot = context.pot(LOCKS);
     let mut unlocking = 0;
+
     if context.is_active(Rule::SeparateUnlocks) {
         let later = waiting(context, member, &lock);
         unlocking = sum(later.iter().map(|(_, units)| *units)).min(lock.unlocking.into()) as u64;
@@ -241,6 +253,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outc
     } else if context.time.0 < lock.unlock_ms {
         return Ok(());
     }
+
     pay(
         context,
         &pot,
@@ -258,6 +271,7 @@ pub(super) fn slash(context: &mut Context<'_, '_>, member: &AccountId, units: u6
     let of_locked = units.min(lock.locked);
     let of_unlocking = units.saturating_sub(of_locked).min(lock.unlocking);
     context.burn(&pot, listed(context)?, add(of_locked, of_unlocking)?)?;
+
     let locked = lock.locked.saturating_sub(of_locked);
     let unlocking = lock.unlocking.saturating_sub(of_unlocking);
     Lock {
@@ -280,6 +294,7 @@ pub(super) fn set_group(
         group.is_empty() || is_text(&group, 64),
         "a group's name has at most 64 bytes",
     )?;
+
     Lock {
         group,
         ..Lock::of(context, member)

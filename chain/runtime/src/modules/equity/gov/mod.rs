@@ -102,6 +102,7 @@ impl Module for Gov {
                     motion.electorate == Electorate::Weight,
                     "the seats always use the built-in vote",
                 )?;
+
                 let proposal = proposals::propose(context, motion)?;
                 emit(context, NAME, &Event::Proposed { proposal });
                 polls::open(context, proposal, script, options)
@@ -140,7 +141,6 @@ impl Module for Gov {
         Ok(())
     }
 
-    /// No fee can keep a validator from answering, proposing and voting.
     fn launch(
         _: NoSection,
         _: &wmall_ledger::Genesis,
@@ -155,6 +155,8 @@ impl Module for Gov {
         })
     }
 
+    /// Every action counts as a duty, so that no fee can keep a validator from answering, proposing
+    /// and voting.
     fn is_duty(_: &Unsigned) -> bool {
         true
     }

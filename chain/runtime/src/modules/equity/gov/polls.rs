@@ -9,15 +9,16 @@ const MAX_OPTIONS: usize = 9;
 const MAX_TEXT: usize = 64;
 /// A poll with more ballots fails. Rejecting the late ones would favour the early voters.
 const MAX_BALLOTS: usize = 1000;
-/// The work for checking a ballot, on top of loading the script, and the whole limit of a tally.
+/// The work limit for checking a ballot, on top of loading the script.
 const BALLOT_WORK: u64 = 16 << 10;
+/// The total work limit of a tally.
 const TALLY_WORK: u64 = 1_800_000;
 
 /// The poll of each proposal that names a script, by the proposal's id. Needs protocol 4.
 pub const POLLS: Table<Position, Poll> = Table::new(GOV_MODULE, "polls");
 /// The weight and the text of each ballot, by proposal and order of arrival.
 const BALLOTS: Table<Position, (u64, String)> = Table::new(GOV_MODULE, "poll-ballots");
-/// The place of each voter's ballot in that order.
+/// The index of each voter's ballot in `BALLOTS`, by proposal and voter.
 const PLACES: Table<(u64, AccountId), u32> = Table::new(GOV_MODULE, "poll-places");
 
 /// A choice among options. The proposal passes if the first option wins.
@@ -63,6 +64,7 @@ pub(super) fn open(
         is_valid,
         "a poll has 2 to 9 different options, of 1 to 64 bytes each",
     )?;
+
     context.put(
         &POLLS,
         &Position(proposal.into()),
@@ -92,6 +94,7 @@ impl Poll {
             is_text(&ballot, MAX_TEXT),
             "a ballot has 1 to 64 bytes, without control characters",
         )?;
+
         let script = approved_script(context, self.script)?;
         let size = context
             .get(&CODE, &script.code)
@@ -104,6 +107,7 @@ impl Poll {
             &[self.options.len().to_string(), ballot.clone()],
             limit,
         )?;
+
         let place = context
             .get(&PLACES, &(proposal, voter))
             .unwrap_or(self.ballots);
@@ -111,13 +115,15 @@ impl Poll {
         let earlier = context.get(&BALLOTS, &at).map_or(0, |(weight, _)| weight);
         self.ballots = self.ballots.max(place.saturating_add(1));
         self.turnout = add(self.turnout.saturating_sub(earlier), weight)?;
+
         context.put(&PLACES, &(proposal, voter), &place);
         context.put(&BALLOTS, &at, &(weight, ballot));
         context.put(&POLLS, &Position(proposal.into()), &self);
         Ok(())
     }
 
-    /// Has the script pick the winner, and returns whether that is the first option. A failure changes nothing.
+    /// Runs the script to pick the winner, and returns whether the first option has won. A failure
+    /// changes nothing.
     pub(super) fn count(
         mut self,
         context: &mut Context<'_, '_>,
@@ -129,6 +135,7 @@ impl Poll {
             return Ok(false);
         }
         ensure(self.ballots as usize <= MAX_BALLOTS, Error::TooManyBallots)?;
+
         let range = ballot_position(proposal, 0).0..=ballot_position(proposal, u32::MAX).0;
         let ballots = context.scan(&BALLOTS, range, self.ballots as usize);
         let mut arguments = vec![self.options.len().to_string()];
@@ -137,12 +144,14 @@ impl Poll {
                 .iter()
                 .map(|(_, (weight, ballot))| format!("{weight} {ballot}")),
         );
+
         let winner = run_script(context, &script, "tally", &arguments, TALLY_WORK)?
             .parse::<u8>()
             .ok();
         let winner = winner
             .filter(|number| usize::from(*number) <= self.options.len())
             .ok_or(contracts::Error::Trapped)?;
+
         self.winner = (winner > 0).then_some(winner);
         context.put(&POLLS, &Position(proposal.into()), &self);
         Ok(winner == 1)

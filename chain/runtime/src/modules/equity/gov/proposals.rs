@@ -23,7 +23,7 @@ pub const MAX_TEXT: usize = 4096;
 pub const MAX_MEASURES: usize = 16;
 /// Maximum total size of a proposal's measures in bytes.
 const MAX_BYTES: usize = 16 << 10;
-/// Maximum number of proposals in their vote: of one proposer, and of all members together.
+/// Maximum number of proposals that are open for voting: per proposer, and in total.
 const MAX_OPEN: (usize, usize) = (4, 64);
 
 /// All proposals, by id. Ids count up from 1.
@@ -31,12 +31,12 @@ pub const PROPOSALS: Table<Position, Proposal> = Table::new(GOV_MODULE, "proposa
 /// The result code of each proposal that has passed but was not executed. Needs protocol 4.
 pub const PROPOSAL_FAILURES: Table<Position, u16> = Table::new(GOV_MODULE, "failures");
 pub(super) const LAST_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal");
-/// The proposer of each proposal that is in its vote.
+/// The proposer of each proposal that is open for voting.
 const OPEN: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
 /// Each voter's choice and weight in a community proposal.
 const BALLOTS: Table<(u64, AccountId), (bool, u64)> = Table::new(GOV_MODULE, "ballots");
 
-/// An action that only the council could send. The fields are those of a transaction's body.
+/// A council action that a proposal executes. It has the same fields as a transaction body.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Measure {
     /// The number of the action's module.
@@ -74,9 +74,9 @@ impl Measure {
 /// What is proposed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Motion {
-    /// One line.
+    /// A one-line title.
     pub title: String,
-    /// The reasons. It may be empty, and may have line breaks.
+    /// The rationale, which may be empty or have line breaks.
     pub text: String,
     /// Who decides. It must be the electorate of every measure.
     pub electorate: Electorate,
@@ -91,9 +91,9 @@ pub struct Motion {
 pub enum Stage {
     /// Votes are being cast.
     Voting,
-    /// It did not get its majority or its quorum.
+    /// The proposal missed its majority or its quorum, or was cancelled.
     Rejected,
-    /// It waits for the end of its delay.
+    /// The proposal has passed, and is executed after a delay.
     Passed,
     /// All its measures have taken effect.
     Executed,
@@ -131,11 +131,11 @@ pub struct Proposal {
     pub until_ms: u64,
     /// The time of its execution, if it passes.
     pub due_ms: u64,
-    /// The seats or the weight for it.
+    /// The votes in favour, in seats or weight.
     pub yes: u64,
-    /// The seats or the weight against it.
+    /// The votes against, in seats or weight.
     pub no: u64,
-    /// The seats that must vote for it, or the weight that must vote at all.
+    /// The number of seats that must approve or, in a weighted vote, the minimum turnout.
     pub needed: u64,
     /// The votes on a protocol matter.
     pub seats: Vec<SeatVote>,
@@ -186,6 +186,7 @@ fn check(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
         is_readable,
         "a title has 1 to 128 bytes and a text up to 4096, without control characters",
     )?;
+
     let bytes: usize = motion
         .measures
         .iter()
@@ -197,6 +198,7 @@ fn check(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
         is_small,
         "a proposal has at most 16 measures, of 16 KiB together",
     )?;
+
     motion
         .measures
         .iter()
@@ -218,6 +220,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
         active_sender(context)?;
     }
     check(context, &motion)?;
+
     let proposer = context.sender;
     let mut open = context.get(&OPEN, &()).unwrap_or_default();
     let is_seat =
@@ -232,10 +235,12 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     {
         return Err(Error::TooManyProposals.into());
     }
+
     open.push(proposer);
     context.put(&OPEN, &(), &open);
     let pot = context.pot(PROPOSAL_DEPOSITS);
     pay(context, &proposer, &pot, listed(context)?, deposit)?;
+
     let id = add(context.get(&LAST_ID, &()).unwrap_or(0), 1)?;
     let until_ms = after(context, &VOTING);
     let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
@@ -243,6 +248,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
         weight = locks::active_weight(context);
     }
     let quorum = weight.saturating_mul(context.parameter(&QUORUM));
+
     let mut proposal = Proposal {
         id,
         proposer,
@@ -261,6 +267,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
         Electorate::Seats => proposal.count_seats(context),
         Electorate::Weight => locks::open_vote(context, until_ms),
     }
+
     proposal.save(context);
     context.put(&LAST_ID, &(), &id);
     context.schedule_named(
@@ -276,6 +283,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
 pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
     ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
+
     if proposal.motion.electorate == Electorate::Seats {
         let seats = context.seats();
         let sender = context.sender;
@@ -285,7 +293,9 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
                 .find(|known| known.member == sender)
                 .map(|known| known.key)
         };
-        // Until its new key has the seat, only the member votes for the old one.
+
+        // While a replaced key still holds the seat, the member casts its vote, and the key itself
+        // cannot.
         let is_own = |key: &PublicKey| former_owner(context, key) == Some(sender);
         let key = seats
             .key_of(&sender)
@@ -297,9 +307,11 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         let key = key
             .filter(|key| seats.keys.contains(key) && context.get(&OFFENDERS, key).is_none())
             .ok_or(Error::NoSeat)?;
+
         proposal.seats.retain(|vote| vote.key != key);
         proposal.seats.push(SeatVote { key, approves });
         proposal.count_seats(context);
+
         if context.is_active(Rule::ProtectiveMeasures)
             && proposal.yes >= proposal.needed
             && proposal.motion.is_protective()
@@ -312,6 +324,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
     } else {
         ensure(polls::find(context, id).is_none(), Error::WrongBallot)?;
         let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
+
         if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
             let sum = if approved {
                 &mut proposal.yes
@@ -320,6 +333,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
             };
             *sum = sum.saturating_sub(weight);
         }
+
         let sum = if approves {
             &mut proposal.yes
         } else {
@@ -328,6 +342,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         *sum = add(*sum, weight)?;
         context.put(&BALLOTS, &(id, voter), &(approves, weight));
     }
+
     proposal.save(context);
     Ok(())
 }
@@ -340,12 +355,14 @@ pub(super) fn cast(context: &mut Context<'_, '_>, id: u64, ballot: String) -> Ou
     poll.cast(context, id, voter, weight, ballot)
 }
 
-/// Ends a vote. The deposit goes to the treasury if too few took part, and otherwise returns.
+/// Ends a vote. The deposit goes to the treasury if the turnout was too low, unless the script
+/// failed or the proposer is frozen. Otherwise it is refunded.
 pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
     if proposal.stage != Stage::Voting {
         return Ok(());
     }
+
     let mut open = context.get(&OPEN, &()).unwrap_or_default();
     open.swap_remove(
         open.iter()
@@ -353,6 +370,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
             .ok_or(Code::Malformed)?,
     );
     context.put(&OPEN, &(), &open);
+
     let is_of_seats = proposal.motion.electorate == Electorate::Seats;
     if is_of_seats {
         proposal.count_seats(context);
@@ -368,6 +386,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         } else {
             needed
         };
+
     let has_passed = match poll {
         Some(poll) => poll.count(context, id, needed),
         None => Ok(if is_of_seats {
@@ -376,6 +395,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
             has_turnout && yes > no
         }),
     };
+
     let pot = context.pot(PROPOSAL_DEPOSITS);
     let is_frozen = context.is_active(Rule::Freezes) && context.is_suspended(&proposal.proposer);
     let to = if has_turnout || has_passed.is_err() || is_frozen {
@@ -384,6 +404,7 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         treasury()
     };
     pay(context, &pot, &to, listed(context)?, proposal.deposit)?;
+
     proposal.stage = match has_passed {
         Ok(true) => Stage::Passed,
         Ok(false) => Stage::Rejected,
@@ -399,12 +420,14 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     Ok(())
 }
 
-/// Executes a proposal's measures, and starts the epoch that parameters wait for.
+/// Executes a proposal's measures, and starts a new epoch if they need one. In that case, execution
+/// is postponed while another epoch change is pending.
 pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
     if proposal.stage != Stage::Passed {
         return Ok(());
     }
+
     let needs_epoch = proposal.motion.measures.iter().any(Measure::needs_epoch);
     if needs_epoch && context.seats().next.is_some() {
         proposal.due_ms = context.time.plus(2000).0;
@@ -414,12 +437,14 @@ pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         for Measure { module, payload } in &proposal.motion.measures {
             call(context, *module, &Decree::Enact(payload.clone()))?;
         }
+
         let seats = context.seats();
         if needs_epoch && seats.next.is_none() {
             context.change_seats(seats.keys)?;
         }
         proposal.stage = Stage::Executed;
     }
+
     proposal.save(context);
     Ok(())
 }
@@ -433,6 +458,7 @@ pub(super) fn review(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Out
             ..proposal
         }
         .save(context);
+
         let failures = if context.is_active(Rule::FailureRecords) {
             context.get(&FAILED_ACTIONS, &())
         } else {
@@ -475,6 +501,7 @@ impl Motion {
                 return Err(InvalidMotion::MixedElectorates);
             }
         }
+
         Ok(Self {
             title: title.trim().into(),
             text: text.replace("\r\n", "\n"),
@@ -498,6 +525,7 @@ pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         .ok()
         .filter(|found| found.stage == Stage::Passed)
         .ok_or(Error::NotCancellable)?;
+
     context.put(
         &PROPOSAL_FAILURES,
         &Position(id.into()),

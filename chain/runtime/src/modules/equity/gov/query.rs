@@ -26,11 +26,11 @@ pub struct Contender {
     pub is_offender: bool,
     /// Its votes in the open or last election.
     pub votes: u64,
-    /// Its place in the result that is in force, from 1.
+    /// Its rank in the current election result, from 1.
     pub rank: Option<u32>,
 }
 
-/// The association.
+/// The state of the association: its validators, candidates and election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Association {
     /// When the council handed over its powers. Null while it has them.
@@ -92,6 +92,7 @@ pub fn association(state: Reader<'_>) -> Result<Association, StateError> {
     let election = state.get(&ELECTION, &())?;
     let presence = state.get(&PRESENCE, &())?.unwrap_or_default();
     let ranking = state.get(&RANKING, &())?.unwrap_or_default();
+
     let contender = |key: PublicKey| {
         let candidate = all.iter().find(|known| known.key == key);
         let is_own = |member: &AccountId| candidate.is_some_and(|known| known.member == *member);
@@ -115,6 +116,7 @@ pub fn association(state: Reader<'_>) -> Result<Association, StateError> {
                 .map(|index| (index as u32).saturating_add(1)),
         })
     };
+
     Ok(Association {
         since_ms: state.get(&HANDED_OVER, &())?,
         contenders: roll_call::listed(&seats, &all)

@@ -51,7 +51,8 @@ pub struct Presence {
     pub misses: u32,
 }
 
-/// Returns the number of the open roll call, if this validator has not answered it, and the keys that it is about.
+/// Returns the number of the open roll call and the keys to report on, unless this validator has
+/// already answered.
 ///
 /// # Errors
 ///
@@ -66,6 +67,7 @@ pub fn unanswered(
     else {
         return Ok(None);
     };
+
     Ok(Some((
         call.number,
         listed(
@@ -93,6 +95,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, number: u64) {
             ..RollCall::default()
         },
     );
+
     let next = Time(after(context, &INTERVAL));
     context.schedule_system(
         context.time.plus(ANSWER_MS).min(next),
@@ -116,6 +119,7 @@ pub(super) fn answer(
         connected.len() <= MAX_VALIDATORS + MAX_CANDIDATES,
         Code::OutOfBounds,
     )?;
+
     let count = |key: PublicKey| {
         let before = call
             .seen
@@ -131,6 +135,7 @@ pub(super) fn answer(
         .into_iter()
         .map(count)
         .collect();
+
     call.answered.push(own);
     context.put(&ROLL_CALL, &(), &call);
     Ok(())
@@ -146,6 +151,7 @@ fn presence(call: &RollCall, seats: &[PublicKey], before: &[Presence], key: Publ
         .map_or(0, |(_, count)| usize::from(*count));
     let is_present =
         seen > faulty(seats.len()) && (call.answered.contains(&key) || !seats.contains(&key));
+
     let misses = before
         .iter()
         .find(|known| known.key == key)
@@ -174,7 +180,7 @@ fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item 
     context.put(&ATTENDANCE, &(), &all);
 }
 
-/// Marks the incumbents as unfit whose group has another member among the winners.
+/// Marks an incumbent as unfit if another member of its controlling group is among the winners.
 fn unseat_rivals(
     context: &Context<'_, '_>,
     all: &[Candidate],
@@ -194,16 +200,19 @@ fn unseat_rivals(
     }
 }
 
-/// Requests the next step towards the election's result, if there is one.
+/// Moves the validator set one step towards the election's result. Does nothing unless `seats` is
+/// still the current set.
 pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     if context.seats().keys != seats {
         return;
     }
+
     // Another change is pending. Waiting for the next roll call would let a validator keep its seat by timing its rejoins.
     if context.seats().next.is_some() {
         context.schedule_system(context.time.plus(2000), encode(&Due::Rotate(seats)));
         return;
     }
+
     let all = candidates(context);
     let presence = context.get(&PRESENCE, &()).unwrap_or_default();
     let misses = |key: &PublicKey| {
@@ -218,6 +227,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
                 .get(&MEMBERS, &candidate.member)
                 .is_some_and(|member| member.status == Status::Active)
     };
+
     let incumbent = |key: &PublicKey| {
         let has_left = all
             .iter()
@@ -233,6 +243,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
         }
     };
     let mut current = Vec::from_iter(seats.iter().map(incumbent));
+
     let ranking = context.get(&RANKING, &());
     let is_running =
         |key: &PublicKey| misses(key) < if seats.contains(key) { MAX_MISSES } else { 1 };
@@ -246,6 +257,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
             .map(|known| known.key)
             .filter(is_running),
     );
+
     let size = if context.is_active(Rule::ByElections) {
         unseat_rivals(context, &all, &winners, &mut current);
         let ranking = ranking.unwrap_or_default();
@@ -260,6 +272,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
         });
         context.put(&SIZE, &(), &(size as u8));
         let size = size.min(context.parameter(&SEATS) as usize);
+
         let keeping = current
             .iter()
             .filter(|seat| !seat.is_unfit && !winners.contains(&seat.key))
@@ -274,6 +287,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
             ranking.len().min(context.parameter(&SEATS) as usize)
         })
     };
+
     let successions = Vec::from_iter(seats.iter().filter_map(|old| {
         let member = former_owner(context, old)?;
         Some(Succession {
@@ -285,13 +299,14 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     else {
         return;
     };
+
     for newcomer in all
         .iter()
         .filter(|known| keys.contains(&known.key) && !seats.contains(&known.key))
     {
         context.set_address(&newcomer.key, &newcomer.address);
     }
-    // No change is pending, and the set is valid.
+    // This cannot fail: no change is pending, and the set is valid.
     let _ = context.change_seats(keys);
 }
 
@@ -301,10 +316,12 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
     let all = candidates(context);
     let before = context.get(&PRESENCE, &()).unwrap_or_default();
     context.delete(&ROLL_CALL, &());
-    // A roll call without answers says nothing: the chain may have been halted.
+
+    // With at most F answers, the roll call proves nothing: the chain may have been halted.
     if call.answered.len() <= faulty(seats.keys.len()) {
         return;
     }
+
     let now = listed(&seats.keys, &all)
         .into_iter()
         .map(|key| presence(&call, &seats.keys, &before, key));
@@ -317,6 +334,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
             .filter(|seat| seat.misses == 0)
             .map(|seat| seat.key),
     );
+
     if is_handed_over(context) {
         save_without_retired(context, &seats, all);
         rotate(context, seats.keys);

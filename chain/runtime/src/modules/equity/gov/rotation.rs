@@ -31,6 +31,7 @@ pub(crate) fn next_seats(
     let mut target = Vec::from_iter(winners.iter().copied().take(size));
     let mut others = Vec::from_iter(current.iter().filter(|seat| !target.contains(&seat.key)));
     others.sort_by_key(|seat| (seat.is_unfit, !seat.is_present));
+
     let mut leaving = Vec::new();
     for seat in others {
         if target.len() < if seat.is_unfit { MIN_SEATS } else { size } {
@@ -40,11 +41,13 @@ pub(crate) fn next_seats(
         }
     }
     leaving.sort_by_key(|seat| (seat.is_present, !seat.is_unfit));
+
     let joining = Vec::from_iter(
         target
             .into_iter()
             .filter(|key| current.iter().all(|seat| seat.key != *key)),
     );
+
     let step = |count: usize| {
         let kept = current
             .iter()
@@ -54,6 +57,7 @@ pub(crate) fn next_seats(
                 .map(|seat| seat.key)
                 .chain(joining.iter().take(count).copied()),
         );
+
         let doubtful = keys
             .len()
             .saturating_sub(kept.filter(|seat| seat.is_present).count());
@@ -61,6 +65,7 @@ pub(crate) fn next_seats(
         let sizes = MIN_SEATS..=MAX_SEATS.max(current.len());
         (is_change && sizes.contains(&keys.len()) && doubtful <= faulty(keys.len())).then_some(keys)
     };
+
     (1..=faulty(current.len())).rev().find_map(step)
 }
 
@@ -70,8 +75,9 @@ pub(super) struct Succession {
     pub(super) new: PublicKey,
 }
 
-/// Like [`next_seats`], but no member gets a second seat. Other changes come before the direct exchange of a member's
-/// keys, so that replacing a key again and again cannot delay them.
+/// Like [`next_seats`], but never seats both the old and the new key of a member. Other changes
+/// take priority over swapping a member's keys, so that repeated key replacements cannot delay
+/// them.
 pub(super) fn next_seats_once_each(
     current: &[Incumbent],
     winners: &[PublicKey],
@@ -89,6 +95,7 @@ pub(super) fn next_seats_once_each(
             .copied()
             .filter(|key| successions.iter().all(|pair| pair.new != *key)),
     );
+
     let exchange = |pair: &Succession| {
         let keys = Vec::from_iter(current.iter().map(|seat| {
             if seat.key == pair.old {
@@ -99,6 +106,7 @@ pub(super) fn next_seats_once_each(
         }));
         next_seats(current, &keys, keys.len())
     };
+
     next_seats(current, winners, size)
         .filter(|keys| !has_both(keys))
         .or_else(|| next_seats(current, &others, size))

@@ -21,9 +21,9 @@ pub enum Act {
         units: u64,
         reference: String,
     },
-    /// The beneficiary takes back what exceeds the rest of the budget.
+    /// The beneficiary withdraws the part of the pool's balance that exceeds the remaining budget.
     Reclaim { pool: Pool },
-    /// Binds the sender to the account that invited it, for good.
+    /// Permanently records the account that invited the sender.
     Accept { referrer: AccountId },
     /// Pays the sender's rewards.
     Claim,

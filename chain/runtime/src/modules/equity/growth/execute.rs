@@ -21,8 +21,11 @@ pub(super) fn price(state: &impl Source, campaign: &Campaign, at_ms: u64) -> Rea
         .max(campaign.price))
 }
 
-/// All rewards together are worth less than what the treasury keeps of the fee after the largest reward for trade. A party
-/// that has every role, and all WMALL, therefore still loses by trading with itself.
+/// Credits the rewards for a fee to the seller, its community, the customer and the customer's
+/// referrer.
+///
+/// Together they are worth less than the treasury keeps of the fee after the largest trade reward.
+/// A party that has every role, and all WMALL, therefore still loses by trading with itself.
 pub(super) fn reward(
     context: &mut Context<'_, '_>,
     seller: AccountId,
@@ -32,6 +35,7 @@ pub(super) fn reward(
     let Some((campaign, since_ms)) = context.get(&CAMPAIGN, &()) else {
         return Ok(());
     };
+
     let now_ms = context.time.0;
     let [.., of_treasury] = equity::parts(context, fee);
     // Rounding can give the treasury up to two units more here than the split of a whole period does.
@@ -40,17 +44,21 @@ pub(super) fn reward(
         BPS.saturating_sub(context.parameter(&MAX_REBATE)),
         BPS,
     );
+
     let price = price(context, &campaign, now_ms)?;
-    // The highest price stays, so that neither a thin market nor wash trades make the rewards larger.
+    // The campaign's price only rises, so that neither a thin market nor wash trades can inflate
+    // the rewards.
     if price > campaign.price {
         context.put(&CAMPAIGN, &(), &(Campaign { price, ..campaign }, since_ms));
     }
+
     let worth = Price::new(price, WMALL_DECIMALS, BPS).affordable(kept);
     let total = portion(
         worth.unwrap_or(u64::MAX),
         campaign.rate_after(now_ms.saturating_sub(since_ms)).into(),
         BPS,
     );
+
     let shares = [
         (Some(seller), 35, Pool::Community),
         (customer, 35, Pool::Community),
@@ -67,12 +75,14 @@ pub(super) fn reward(
             Pool::Marketing,
         ),
     ];
+
     for (account, percent, pool) in shares {
         let mut fund = context.get(&FUNDS, &pool).unwrap_or_default();
         let units = portion(total, percent, 100).min(fund.available());
         let Some(account) = account.filter(|_| units > 0) else {
             continue;
         };
+
         fund.balance = fund.balance.saturating_sub(units);
         fund.spent = fund.spent.saturating_add(units);
         context.put(&FUNDS, &pool, &fund);
@@ -84,6 +94,7 @@ pub(super) fn reward(
                 .unwrap_or(0)
                 .saturating_add(units),
         );
+
         Books::update(context, &account, |books| {
             books.claimable = books.claimable.saturating_add(units);
             books.add(
@@ -118,6 +129,7 @@ pub(super) fn start(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcom
         PRICES.contains(&campaign.price),
         "the price is between 0.000001 and 1000000 POINT",
     )?;
+
     for (pool, budget) in [
         (Pool::Community, campaign.community),
         (Pool::Marketing, campaign.marketing),
@@ -137,6 +149,7 @@ pub(super) fn start(context: &mut Context<'_, '_>, campaign: Campaign) -> Outcom
             },
         );
     }
+
     let now_ms = context.time.0;
     context.put(&CAMPAIGN, &(), &(campaign, now_ms));
     Ok(())
@@ -156,6 +169,7 @@ pub(super) fn fund(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Out
     let fund = own_fund(context, pool)?;
     let beneficiary = context.sender;
     require(context, units > 0, AMOUNT_RULE)?;
+
     context.put(
         &FUNDS,
         &pool,
@@ -164,6 +178,7 @@ pub(super) fn fund(context: &mut Context<'_, '_>, pool: Pool, units: u64) -> Out
             ..fund
         },
     );
+
     let rewards = context.payee(GROWTH_MODULE, POT);
     pay(context, &beneficiary, &rewards, asset, units)
 }
@@ -194,6 +209,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
         books.add(Heading::RewardsClaimed, books.claimable);
         std::mem::take(&mut books.claimable)
     });
+
     context.put(
         &UNCLAIMED,
         &(),
@@ -205,17 +221,19 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
     pay_sender(context, units)
 }
 
-/// Accepting the same invitation again has no effect.
+/// Records the sender's referrer. Accepting the same invitation again has no effect.
 pub(super) fn accept(context: &mut Context<'_, '_>, referrer: AccountId) -> Outcome {
     let sender = context.sender;
     if let Some(known) = context.get(&REFERRERS, &sender) {
         return ensure(known == referrer, Error::HasReferrer);
     }
+
     context.check_account(&referrer)?;
     ensure(
         referrer != sender && context.get(&REFERRERS, &referrer) != Some(sender),
         Error::OwnInvitation,
     )?;
+
     context.put(&REFERRERS, &sender, &referrer);
     Books::update(context, &referrer, |books| {
         books.invited = books.invited.saturating_add(1)

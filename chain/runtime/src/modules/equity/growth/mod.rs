@@ -81,6 +81,7 @@ impl Module for Growth {
         let Some(asset) = state.get(&WMALL, &())? else {
             return Ok(None);
         };
+
         let mut owed = state.get(&UNCLAIMED, &())?.unwrap_or(0);
         for pool in [Pool::Community, Pool::Marketing] {
             let fund = state.get(&FUNDS, &pool)?.unwrap_or_default();
@@ -89,6 +90,7 @@ impl Module for Growth {
             }
             owed = owed.saturating_add(fund.balance);
         }
+
         let is_covered = balance(state, &pot(GROWTH_MODULE, POT), asset)? >= owed.into();
         Ok((!is_covered).then(|| "the growth rewards are not covered".into()))
     }

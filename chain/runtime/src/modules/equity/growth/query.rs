@@ -9,7 +9,7 @@ use crate::modules::prelude::*;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct GrowthOverview {
-    /// Null until one has been voted.
+    /// The latest campaign, or null if none has been started.
     pub campaign: Option<Campaign>,
     /// The current rate, in basis points of what the treasury keeps of a fee.
     pub rate_bps: u16,
@@ -26,14 +26,14 @@ pub struct GrowthOverview {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Contributor {
-    /// The account whose invitation it has accepted.
+    /// The account that invited this account.
     pub referrer: Option<AccountId>,
-    /// Number of accounts that have accepted its own.
+    /// Number of accounts that have accepted this account's invitation.
     pub invited: u64,
     /// The units of WMALL that it can claim.
     #[serde(with = "Decimal")]
     pub claimable: u64,
-    /// At least its last 24 months with movements, newest first.
+    /// The statements of at least the last 24 months with movements, newest first.
     pub statements: Vec<MonthlyStatement>,
 }
 

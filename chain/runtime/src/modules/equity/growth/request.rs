@@ -1,4 +1,4 @@
-//! What other modules tell the growth module.
+//! Requests from other modules to the growth module.
 
 use super::state::CAMPAIGN;
 use super::statements::Heading;
@@ -37,6 +37,7 @@ pub(crate) fn count_fee(
     if !context.is_active(Rule::Growth) || units == 0 || context.get(&CAMPAIGN, &()).is_none() {
         return Ok(());
     }
+
     call(
         context,
         GROWTH_MODULE,

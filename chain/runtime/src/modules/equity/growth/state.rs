@@ -38,7 +38,7 @@ impl Pool {
 #[schemars(rename = "GrowthFund")]
 #[non_exhaustive]
 pub struct Fund {
-    /// What the beneficiary has paid in, and nobody has earned yet.
+    /// The units that the beneficiary has paid in and nobody has earned yet.
     #[serde(with = "Decimal")]
     pub balance: u64,
     /// The most that the campaign pays.
@@ -50,7 +50,8 @@ pub struct Fund {
 }
 
 impl Fund {
-    /// Returns the fund as of the last whole percent of its budget, because exact figures would reveal single fees.
+    /// Returns the fund with `spent` rounded down to a whole percent of the budget, because exact
+    /// figures would reveal individual fees.
     pub(super) fn coarse(self) -> Self {
         let hidden = self
             .spent
@@ -80,7 +81,7 @@ pub struct Campaign {
     /// The budget from the marketing allocation.
     #[serde(with = "Decimal")]
     pub marketing: u64,
-    /// The first rate, in basis points of what the treasury keeps of a fee. At most 9,000.
+    /// The initial rate, in basis points of what the treasury keeps of a fee. At most 9,000.
     pub rate_bps: u16,
     /// The time in which the rate falls by half.
     pub half_life_ms: u64,
@@ -90,7 +91,8 @@ pub struct Campaign {
 }
 
 impl Campaign {
-    /// Returns the rate this long after the start. It falls in a straight line within each half-life.
+    /// Returns the rate `elapsed_ms` after the start. The rate falls linearly within each
+    /// half-life.
     pub fn rate_after(&self, elapsed_ms: u64) -> u16 {
         let halvings = elapsed_ms
             .checked_div(self.half_life_ms)

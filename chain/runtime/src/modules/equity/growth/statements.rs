@@ -9,7 +9,7 @@ pub(super) const BOOKS: Table<AccountId, Books> = Table::new(GROWTH_MODULE, "boo
 const EARLIER: Table<(AccountId, u32), MonthlyStatement> = Table::new(GROWTH_MODULE, "statements");
 const KEPT: u32 = 24;
 
-/// What a line of a statement sums.
+/// The kind of movement that a statement line sums.
 #[derive(
     Debug,
     Clone,
@@ -80,12 +80,13 @@ impl MonthlyLine {
 )]
 #[non_exhaustive]
 pub struct MonthlyStatement {
-    /// Such as `2026-01`.
+    /// The month, such as `2026-01`.
     pub month: String,
     /// One line per kind.
     pub lines: Vec<MonthlyLine>,
 }
 
+/// An account's claimable rewards, number of invitees and latest statement.
 #[derive(Default, Encode, Decode)]
 pub(super) struct Books {
     pub(super) claimable: u64,
@@ -96,7 +97,8 @@ pub(super) struct Books {
 }
 
 impl Books {
-    /// Applies `change` to an account's books, whose latest statement is then that of the current month.
+    /// Applies `change` to an account's books and stores them. If a new month has begun, the latest
+    /// statement is archived first.
     pub(super) fn update<T>(
         context: &mut Context<'_, '_>,
         account: &AccountId,
@@ -106,6 +108,7 @@ impl Books {
         let month = now
             .map(|now| format!("{}-{:02}", now.year(), u8::from(now.month())))
             .unwrap_or_default();
+
         let mut books = context.get(&BOOKS, account).unwrap_or_default();
         if books.latest.month != month && !books.latest.lines.is_empty() {
             context.put(
@@ -116,6 +119,7 @@ impl Books {
             books.closed = books.closed.saturating_add(1);
         }
         books.latest.month = month;
+
         let result = change(&mut books);
         context.put(&BOOKS, account, &books);
         result

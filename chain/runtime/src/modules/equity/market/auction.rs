@@ -30,7 +30,7 @@ fn buyback(context: &mut Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option
     })
 }
 
-/// Takes what an order gives from its hold, and updates or removes the order.
+/// Fills `units` of an order: captures `given` from its hold, and updates or removes the order.
 fn collect(
     context: &mut Context<'_, '_>,
     pair: &mut Pair,
@@ -40,6 +40,7 @@ fn collect(
 ) -> Outcome {
     let terms = &mut order.terms;
     terms.units = terms.units.saturating_sub(units);
+
     // Each trade rounds a buyer's cost up, so its hold may no longer cover the whole rest.
     let left = context.hold(order.id)?.units.saturating_sub(given);
     if terms.side == Side::Buy && terms.funds(pair.decimals).is_none_or(|funds| funds > left) {
@@ -52,10 +53,12 @@ fn collect(
             .unwrap_or(0)
             .min(terms.units);
     }
+
     if terms.units == 0 {
         pair.remove(context, &order);
         return Ok(context.capture(order.id, given)?);
     }
+
     context.put(&ORDERS, &order.position(), &order);
     Ok(context.capture_part(order.id, given)?)
 }
@@ -79,6 +82,7 @@ fn settle(
         point,
         price.cost(bought_back).ok_or(Code::Overflow)?,
     )?;
+
     let mut payments = Vec::new();
     let mut brokerage = BTreeMap::<AccountId, u64>::new();
     for (order, units) in trades {
@@ -90,6 +94,7 @@ fn settle(
         }
         .ok_or(Code::Overflow)?;
         let commission = order.terms.commission_on(value);
+
         collect(
             context,
             pair,
@@ -101,6 +106,7 @@ fn settle(
                 units
             },
         )?;
+
         payments.push(if is_bid {
             (order.owner, asset, units)
         } else {
@@ -117,19 +123,24 @@ fn settle(
             *sum = sum.saturating_add(commission);
         }
     }
+
     payments
         .into_iter()
         .try_for_each(|(to, asset, units)| pay(context, &clearing, &to, asset, units))?;
-    // A full auction leaves too little work to write the statements itself.
+
+    // A full auction uses nearly all of its work limit, so a separate action updates the
+    // statements.
     if context.is_active(Rule::Growth) && !brokerage.is_empty() {
         context.schedule(
             context.time,
             encode(&Due::Brokerage(brokerage.into_iter().collect())),
         );
     }
+
     if bought_back > 0 {
         context.burn(&clearing, asset, bought_back)?;
     }
+
     // Costs round up and proceeds down, which leaves less than a unit per order.
     pay(
         context,
@@ -166,6 +177,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             context.time.0 < order.until_ms && !crate::members::is_frozen(context, &order.owner)
         });
     let orders = Vec::from_iter(open);
+
     let quote = |order: &Order| {
         let terms = order.terms;
         Quote {
@@ -181,6 +193,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
             .map(quote)
             .chain(buyback(context, asset, &pair)),
     );
+
     if let Some((price, fills)) = clear(&quotes, context.protocol()) {
         let bought_back = fills.get(orders.len()).copied().unwrap_or(0);
         let trades = Vec::from_iter(
@@ -195,6 +208,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
         let units = sales.map(|(_, units)| *units).fold(0, u64::saturating_add);
         let unit_price = Price::new(price, pair.decimals, BPS);
         settle(context, asset, &mut pair, unit_price, trades, bought_back)?;
+
         let auction = Auction {
             time_ms: context.time.0,
             price,
@@ -203,6 +217,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
         if context.is_active(Rule::ReferencePrice) && context.get(&WMALL, &()) == Some(asset) {
             super::treasury::count(context, &auction);
         }
+
         context.put(
             &AUCTIONS,
             &position(asset.0, pair.auctions.into()),
@@ -213,6 +228,7 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
         }
         pair.auctions = pair.auctions.saturating_add(1);
     }
+
     context.put(&PAIRS, &asset, &pair);
     Ok(())
 }

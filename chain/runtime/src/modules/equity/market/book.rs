@@ -75,7 +75,8 @@ pub struct Order {
     pub terms: Terms,
     /// When it expires, in milliseconds since the Unix epoch.
     pub until_ms: u64,
-    /// Until when it cannot be cancelled, because it has displaced another order. Otherwise 0.
+    /// The time before which the order cannot be cancelled, if it has displaced another order.
+    /// Otherwise 0.
     pub firm_ms: u64,
     /// The block that placed it.
     pub height: u64,
@@ -111,7 +112,8 @@ fn place_of(asset: AssetId, side: Side, id: u64) -> Position {
     Position(u128::from(asset.0) << 96 | (side as u128) << 64 | u128::from(id))
 }
 
-/// Packs 80 bits of an account, and 48 bits of an order's id.
+/// Returns an order's key in `OWN_ORDERS`: 80 bits of the owner's account, then 48 bits of the
+/// order's id.
 pub(super) fn own_place(owner: &AccountId, id: u64) -> Position {
     Position(u128::from_be_bytes(owner.prefix()) >> 48 << 48 | u128::from(id << 16 >> 16))
 }
@@ -144,6 +146,8 @@ impl Order {
         place_of(self.terms.asset, self.terms.side, self.id)
     }
 
+    /// Returns the key that breaks ties between orders of the same price: the block height, then
+    /// the transaction id.
     pub(super) fn lot(&self) -> (u64, [u8; 32]) {
         (self.height, self.transaction.0)
     }
@@ -167,6 +171,7 @@ impl Pair {
         if let Some(pair) = context.get(&PAIRS, &asset) {
             return Ok(pair);
         }
+
         let is_traded = context.get(&WMALL, &()) == Some(asset)
             || context.get(&MERCHANTS, &Position(asset.0.into())).is_some();
         Ok(Self {
@@ -210,7 +215,8 @@ impl Pair {
         *self.count(order.terms.side) = self.count(order.terms.side).saturating_sub(1);
     }
 
-    /// Removes an order, and returns its funds. The ledger returns those of an order that has expired.
+    /// Removes an order and voids its hold. If the order has expired, the ledger releases the hold
+    /// instead.
     fn withdraw(&mut self, context: &mut Context<'_, '_>, order: &Order) -> Outcome {
         self.remove(context, order);
         if context.time.0 < order.until_ms {
@@ -227,6 +233,7 @@ fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_m
         PRICES.contains(&terms.price),
         "a price is between 0.000001 and 1000000 POINT",
     )?;
+
     let [max_s, min, max_bps] =
         [MAX_LIFE, MIN_VALUE, MAX_COMMISSION].map(|limit| context.parameter(&limit));
     let rule = format!("an order is valid for 1 ms to {max_s} s (market.max_order_s)");
@@ -235,6 +242,7 @@ fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_m
         (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms),
         &rule,
     )?;
+
     let value = Price::new(terms.price, decimals, BPS)
         .proceeds(terms.units)
         .ok_or(Code::Overflow)?;
@@ -243,6 +251,7 @@ fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_m
         in_point(&min)
     );
     require(context, value >= min, &rule)?;
+
     let Some(Commission { broker, bps }) = terms.commission else {
         return Ok(());
     };
@@ -257,13 +266,15 @@ fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_m
     require(context, u64::from(bps) <= max_bps, &rule)
 }
 
-/// Makes room on a full side, so that worthless orders cannot block it. The new order must be better than
-/// the one that leaves, and must take part in the next auction, so that it cannot empty the book for free.
+/// Evicts the worst order from a full side, so that worthless orders cannot block the book. The new
+/// order must be better than the evicted order, and must take part in the next auction, so that
+/// nobody can empty the book for free.
 fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -> Outcome {
     order.firm_ms = pair
         .auction_ms
         .filter(|at_ms| *at_ms < order.until_ms)
         .ok_or(Error::BookFull)?;
+
     let held = |terms: &Terms| {
         if terms.side == Side::Buy {
             terms.funds(pair.decimals)
@@ -279,6 +290,7 @@ fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -
     let evictable = all.into_iter().map(|(_, other)| other).filter(|other| {
         context.is_active(Rule::EvictOrdersOfAnySize) || held(&other.terms) <= held(&order.terms)
     });
+
     let worst = evictable
         .max_by_key(Order::rank)
         .filter(|worst| worst.rank() > order.rank())
@@ -290,12 +302,14 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
     let mut pair = Pair::load(context, terms.asset)?;
     let owner = context.sender;
     check(context, &terms, pair.decimals, valid_for_ms)?;
+
     let is_maker = members::active(context, &owner, Role::MarketMaker).is_ok();
     let max = if is_maker { MAX_ORDERS.1 } else { MAX_ORDERS.0 };
     ensure(
         context.scan(&OWN_ORDERS, orders_of(&owner), max).len() != max,
         Error::TooManyOrders,
     )?;
+
     let point = point(context)?;
     let until_ms = add(context.time.0, valid_for_ms)?;
     let (asset, units) = match terms.side {
@@ -310,6 +324,7 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
         units,
         until_ms,
     })?;
+
     let height = context.sequence.0;
     let transaction = context.id;
     let mut order = Order {
@@ -321,10 +336,12 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
         height,
         transaction,
     };
+
     pair.call_auction(context, terms.asset);
     if usize::from(*pair.count(terms.side)) >= MAX_SIDE {
         displace(context, &mut pair, &mut order)?;
     }
+
     context.put(&OWN_ORDERS, &own_place(&owner, id), &order.position().0);
     context.put(&ORDERS, &order.position(), &order);
     context.schedule_named(
@@ -343,6 +360,7 @@ pub(super) fn withdraw_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     let Some(order) = context.get(&ORDERS, &Position(at)) else {
         return Ok(());
     };
+
     let mut pair = Pair::load(context, order.terms.asset)?;
     pair.withdraw(context, &order)?;
     context.put(&PAIRS, &order.terms.asset, &pair);
@@ -356,6 +374,7 @@ pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let order = at
         .and_then(|at| context.get(&ORDERS, &Position(at)))
         .ok_or(Error::UnknownMarketOrder)?;
+
     if context.time.0 < order.firm_ms {
         Err(Error::OrderIsFirm.into())
     } else {

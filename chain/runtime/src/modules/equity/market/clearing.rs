@@ -1,4 +1,5 @@
-//! Finds the one price of a call auction, and each order's part of the trade. The order of the input does not matter.
+//! Finds the clearing price of a call auction, and each order's fill. The result does not depend on
+//! the order of the input.
 
 use std::cmp::Reverse;
 
@@ -10,12 +11,15 @@ pub(crate) struct Quote {
     pub(crate) is_bid: bool,
     pub(crate) price: u64,
     pub(crate) units: u64,
-    /// Decides who gets the single units that sharing in proportion leaves over. Unique per order.
+    /// Decides which orders get the units that pro-rata rounding leaves over. Unique per order.
     pub(crate) lot: (u64, [u8; 32]),
 }
 
-/// Returns the price that trades the most units, with these units. Among such prices it takes those with the smallest
-/// surplus, and then the middle of them.
+/// Returns the price that trades the most units, and that volume. Ties go to the prices with the
+/// smallest surplus, and then to their midpoint.
+///
+/// Under `Rule::SurplusSetsPrice`, the lowest tied price wins if all of them have excess supply,
+/// and the highest if all have excess demand.
 fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
     let mut by_price = Vec::from_iter(quotes);
     by_price.sort_by_key(|quote| quote.price);
@@ -25,6 +29,7 @@ fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
             .filter(|quote| quote.is_bid == is_bid)
             .map(|quote| quote.units))
     };
+
     let mut demand = total(&by_price, true);
     let mut supply = 0u128;
     let mut levels = Vec::new();
@@ -37,6 +42,7 @@ fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
         ));
         demand = demand.saturating_sub(total(level, true));
     }
+
     let best = levels
         .iter()
         .map(|(_, merit, _)| *merit)
@@ -45,6 +51,7 @@ fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
     levels.retain(|(_, merit, _)| *merit == best);
     let (lowest, _, surplus_below) = *levels.first()?;
     let (highest, _, surplus_above) = *levels.last()?;
+
     let price = match Rule::SurplusSetsPrice.is_active(protocol) {
         true if surplus_below.is_lt() => lowest,
         true if surplus_above.is_gt() => highest,
@@ -66,6 +73,7 @@ pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> 
                 .filter(|(quote, _)| quote.is_bid == is_bid),
         );
         side.sort_by_key(|(quote, _)| (if is_bid { !quote.price } else { quote.price }, quote.lot));
+
         // The asks are funded, so the volume is within an asset's supply.
         let mut rest = u128::from(u64::try_from(volume).ok()?);
         for level in side.chunk_by_mut(|(one, _), (other, _)| one.price == other.price) {
@@ -77,6 +85,7 @@ pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> 
                     .checked_div(offered)
                     .unwrap_or(0) as u64;
             }
+
             let left_over = traded.saturating_sub(sum(level.iter().map(|(_, fill)| **fill)));
             for (_, fill) in level
                 .iter_mut()
@@ -88,5 +97,6 @@ pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> 
             rest = rest.saturating_sub(traded);
         }
     }
+
     Some((price, fills))
 }

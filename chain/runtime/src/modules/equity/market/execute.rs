@@ -22,6 +22,7 @@ pub(super) fn swap(
     if context.fee_payer().is_some_and(|payer| payer != sender) || !context.acts_for(&with) {
         return Err(Error::SwapNotSigned.into());
     }
+
     context.transfer((&sender, &with), give.asset, give.units)?;
     context.transfer((&with, &sender), take.asset, take.units)?;
     move_cover(context, give.asset, sender, Some(with), give.units)?;

@@ -48,12 +48,14 @@ impl Module for Market {
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        // A retry gets a new quote, so the limit is not part of what the reference stands for.
+        // A retry gets a new quote, so the limit is left out of the content that a retry must
+        // match.
         let limit = if let Act::TradeWithTreasury { limit, .. } = &mut act {
             std::mem::take(limit)
         } else {
             0
         };
+
         let body = act.body();
         match act {
             Act::Place {
@@ -110,6 +112,7 @@ impl Module for Market {
         let (EQUITY_MODULE, Request::BuyBack) = (caller, decoded(request)?) else {
             return Err(Fault::Forbidden.into());
         };
+
         let asset = listed(context)?;
         let mut pair = Pair::load(context, asset)?;
         if pair.asks > 0 {
@@ -129,6 +132,7 @@ impl Module for Market {
                 Side::Sell => (asks, Some(terms.units)),
             };
             *count = count.wrapping_sub(1);
+
             // The ledger releases the hold of an expired order just before the order is removed.
             let is_funded = state
                 .get(&HOLDS, &Position(id.into()))?
@@ -141,6 +145,7 @@ impl Module for Market {
                 )));
             }
         }
+
         Ok(counts
             .values()
             .any(|left| *left != (0, 0))

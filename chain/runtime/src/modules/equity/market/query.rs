@@ -37,7 +37,7 @@ pub struct Book {
     pub auctions: Vec<Auction>,
 }
 
-/// What the treasury offers on one side at a time.
+/// The treasury's quote for one side at a given time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TreasuryQuote {
     /// The price of one WMALL, in 0.00000001 POINT. Null if there is no offer, or no recent trade.
@@ -56,7 +56,7 @@ pub(crate) enum Query {
     Book(AssetId),
     /// The open orders of an account.
     Orders(AccountId),
-    /// What a holder can buy from the treasury or sell to it at a time.
+    /// The treasury's quote for buying or selling at `at_ms`.
     Treasury { side: Side, at_ms: u64 },
 }
 
@@ -79,6 +79,7 @@ pub(super) fn book(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError
         }
         Ok::<_, StateError>(all.into_iter().map(|(price, units)| Level { price, units }))
     };
+
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
     Ok(Book {
         bids: levels(Side::Buy)?.rev().collect(),
@@ -100,6 +101,7 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
             left_today: 0,
         });
     };
+
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
     let recent = match state.is_active(Rule::ReferencePrice)? {
         true => Vec::from_iter(treasury::reference(&state, at_ms)?),
@@ -110,11 +112,13 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
             PAGE,
         )?,
     };
+
     let used = state
         .get(&USED, &side)?
         .filter(|(day, _)| *day == at_ms / DAY_MS)
         .map_or(0, |(_, used)| used);
     let price = offer.price(side, &recent, at_ms, state.module_parameter(&MARGIN)?.0);
+
     let given = if side == Side::Buy {
         Some(asset)
     } else {
@@ -129,6 +133,7 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
             .unwrap_or(u64::MAX),
         None => funds,
     };
+
     Ok(TreasuryQuote {
         price,
         left_today: offer.limit(side).saturating_sub(used).min(covered),

@@ -1,4 +1,4 @@
-//! The prices of past auctions, and what follows from them: the buyback's bid, and the treasury's offer.
+//! The prices of past auctions, from which the buyback's bid and the treasury's offer are derived.
 
 use std::ops::RangeInclusive;
 
@@ -16,7 +16,8 @@ pub const AUCTIONS: Table<Position, Auction> = Table::new(MARKET_MODULE, "auctio
 pub const OFFER: Table<(), Offer> = Table::new(MARKET_MODULE, "offer");
 /// For each side of the offer, the day of its last use and the units traded on that day.
 pub(super) const USED: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offer-used");
-/// The sums of price times units, and of units, that WMALL traded in each recent hour. Needs protocol 4.
+/// The value (price times units) and the volume of the WMALL traded in each recent hour. Needs
+/// protocol 4.
 const HOURS: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> =
     Table::new(MARKET_MODULE, "hours");
 const HOUR_MS: u64 = 3_600_000;
@@ -47,10 +48,10 @@ pub struct Offer {
     /// The units of WMALL that it buys per UTC day.
     #[serde(with = "Decimal")]
     pub redemption_limit: u64,
-    /// It never sells for less.
+    /// The lowest price at which the treasury sells.
     #[serde(with = "Decimal")]
     pub floor: u64,
-    /// It never pays more, and neither does the buyback.
+    /// The highest price that the treasury or the buyback pays.
     #[serde(with = "Decimal")]
     pub ceiling: u64,
 }
@@ -61,7 +62,7 @@ pub(super) fn last(asset: AssetId, pair: &Pair, count: u64) -> RangeInclusive<u1
         ..=position(asset.0, pair.auctions.into()).0
 }
 
-/// Adds an auction of WMALL to its hour.
+/// Adds an auction of WMALL to the hourly totals, and prunes the hours older than a day.
 pub(super) fn count(context: &mut Context<'_, '_>, auction: &Auction) {
     let mut hours = context.get(&HOURS, &()).unwrap_or_default();
     let (value, units) = hours.entry(auction.time_ms / HOUR_MS).or_default();
@@ -74,8 +75,8 @@ pub(super) fn count(context: &mut Context<'_, '_>, auction: &Auction) {
     );
 }
 
-/// Returns the mean price of WMALL over the last day, weighted by volume, if the volume is large enough. From protocol 4
-/// on, it stands for the recent auctions.
+/// Returns the volume-weighted mean price of WMALL over the last day, if the volume is large
+/// enough. From protocol 4 on, it is used in place of the recent auctions.
 pub(crate) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction>> {
     let hours = state
         .entry(&HOURS, &())?
@@ -89,6 +90,7 @@ pub(crate) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction
         .values()
         .map(|(value, _)| *value)
         .fold(0, u128::saturating_add);
+
     let mean = Auction {
         time_ms: now_ms,
         price: value.checked_div(units.into()).unwrap_or(0) as u64,
@@ -101,6 +103,7 @@ fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction
     if context.is_active(Rule::ReferencePrice) {
         return Vec::from_iter(reference(context, context.time.0).ok().flatten());
     }
+
     context
         .scan(&AUCTIONS, last(asset, pair, RECENT), RECENT as usize)
         .into_iter()
@@ -113,9 +116,9 @@ fn raised(price: u64, bps: u64) -> u64 {
 }
 
 impl Offer {
-    /// Returns the price at which a holder can buy from the treasury or sell to it. It takes the recent price that is
-    /// worst for the holder, so that a single manipulated auction gains nothing. There is none after a day without
-    /// a trade.
+    /// Returns the price at which a holder can buy from the treasury or sell to it, or `None` after
+    /// a day without a trade. The price is based on the recent price that is worst for the holder,
+    /// so that manipulating a single auction gains nothing.
     pub(super) fn price(
         &self,
         side: Side,
@@ -126,6 +129,7 @@ impl Offer {
         recent
             .last()
             .filter(|last| now_ms.saturating_sub(last.time_ms) <= DAY_MS)?;
+
         let prices = recent.iter().map(|auction| auction.price);
         Some(match side {
             Side::Buy => raised(prices.max()?, margin_bps).max(self.floor),
@@ -144,7 +148,8 @@ impl Offer {
     }
 }
 
-/// Returns the buyback's limit price. There is none before the first trade.
+/// Returns the buyback's limit price, or `None` without a recent price. Under
+/// `Rule::BuybackNeedsOffer`, the treasury must also have made an offer.
 pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<u64> {
     let lowest = recent(context, asset, pair)
         .iter()
@@ -162,11 +167,13 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
     let wmall = listed(context)?;
     let point = point(context)?;
     let holder = context.sender;
+
     let offer = context.get(&OFFER, &()).ok_or(Error::NoOffer)?;
     let recent = recent(context, wmall, &Pair::load(context, wmall)?);
     let price = offer
         .price(side, &recent, context.time.0, context.parameter(&MARGIN))
         .ok_or(Error::NoOffer)?;
+
     let (mut day, mut used) = context.get(&USED, &side).unwrap_or_default();
     if !count_today(
         &mut day,
@@ -178,6 +185,7 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
         return Err(Error::OfferExhausted.into());
     }
     context.put(&USED, &side, &(day, used));
+
     let price = Price::new(price, WMALL_DECIMALS, BPS);
     let value = if side == Side::Buy {
         price.cost(units)
@@ -190,6 +198,7 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
     } else {
         value >= limit
     })?;
+
     let ((given, paid), (asset, units)) = match side {
         _ if value == 0 => return Err(crate::exchange::Error::TradeTooSmall.into()),
         Side::Buy => ((point, value), (wmall, units)),
@@ -201,6 +210,7 @@ pub(super) fn trade(context: &mut Context<'_, '_>, side: Side, units: u64, limit
             "the treasury does not have enough for this trade",
         ));
     }
+
     pay(context, &holder, &treasury(), given, paid)?;
     Request::Draw {
         to: holder,

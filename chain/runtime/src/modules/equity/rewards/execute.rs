@@ -36,15 +36,17 @@ pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
     );
     context.put(&PERIODS, &Position(period.number.into()), &period);
     begin(context, period.number.saturating_add(1));
-    // The payment has its own limit of work, and cannot stop the periods.
+
+    // Storage is paid in a separate action with its own work limit, so a failure cannot stop the
+    // next period.
     if let Some(period @ 1..) = period.number.checked_sub(1) {
         context.schedule_system(context.time, encode(&Due::PayStorage { period }));
     }
     Ok(())
 }
 
-/// Counts a fee for a merchant and its community. Their reward stays below what the treasury gets of the fee, so no
-/// trade pays for itself, whoever holds the WMALL.
+/// Counts a fee towards the rewards of a merchant and its community. The rewards stay below the
+/// treasury's share of the fee, so no trade pays for itself, whoever holds the WMALL.
 pub(super) fn count_fees(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
@@ -55,6 +57,7 @@ pub(super) fn count_fees(
         .ok_or(crate::equity::Error::NotListed)?;
     let of_community = share(context, units, &COMMUNITY);
     let number = period.number;
+
     let mut count = |context: &mut Context<'_, '_>, account: &AccountId, units: u64| {
         let [.., of_treasury] = crate::equity::parts(context, units);
         period.fees = period.fees.saturating_add(units);
@@ -67,6 +70,7 @@ pub(super) fn count_fees(
             own.community
         })
     };
+
     if let Some(community) = count(context, merchant, units.saturating_sub(of_community)) {
         count(context, &community, of_community);
     }
@@ -89,6 +93,7 @@ pub(super) fn join(context: &mut Context<'_, '_>, community: Option<AccountId>) 
         community != Some(merchant),
         "a merchant cannot be its own community",
     )?;
+
     Earnings::update(context, &merchant, |own| own.community = community);
     Ok(())
 }

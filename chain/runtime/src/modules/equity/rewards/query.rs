@@ -71,6 +71,7 @@ fn overview(state: Reader<'_>) -> Result<Overview, StateError> {
         12,
     )?;
     let reports = page(state, &REPORTS, positions(last, 0), MAX_ATTESTORS)?;
+
     Ok(Overview {
         budget: state.get(&BUDGET, &())?.unwrap_or_default(),
         attestors: state.get(&ATTESTORS, &())?.unwrap_or_default(),

@@ -37,12 +37,13 @@ pub struct Period {
     pub number: u32,
     /// Start, in milliseconds since the Unix epoch.
     pub from_ms: u64,
-    /// End.
+    /// End, in milliseconds since the Unix epoch.
     pub until_ms: u64,
     /// The fees that count for merchants and communities.
     #[serde(with = "Decimal")]
     pub fees: u64,
-    /// Their reward. While the period is open, this is the cap that follows from the fees.
+    /// The reward of the merchants and communities. While the period is open, this is the upper
+    /// limit derived from the fees.
     #[serde(with = "Decimal")]
     pub trade_reward: u64,
     /// The reward of the data nodes. It is paid at the end of the following period.
@@ -70,7 +71,8 @@ pub struct Earnings {
 }
 
 impl Earnings {
-    /// Turns the fees into a claim. `ended` is their period, if that has ended.
+    /// Converts the counted fees into a claimable reward. `ended` is the period of those fees, or
+    /// `None` while it is open.
     pub(super) fn settled(self, ended: Option<Period>) -> Self {
         let Some(period) = ended else { return self };
         let reward = portion(period.trade_reward, self.fees, period.fees);
@@ -95,11 +97,13 @@ impl Earnings {
     }
 }
 
-/// Moves up to `units` of POINT from the treasury to the rewards' account, and returns how many it had.
+/// Moves up to `units` of POINT from the treasury to the rewards account, and returns the units
+/// moved.
 pub(super) fn draw(context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
     let Some(asset) = context.get(&POINT, &()) else {
         return Ok(0);
     };
+
     let units = units.min(context.holding(&treasury(), asset).balance);
     Request::Draw {
         to: pot(REWARDS_MODULE, REWARDS),

@@ -77,10 +77,10 @@ pub struct NodeFigures {
     /// The mean bytes held in pools that survive no loss.
     #[serde(with = "Decimal")]
     pub unprotected_bytes: u64,
-    /// Likewise in pools that survive one loss.
+    /// The mean bytes held in pools that survive one loss.
     #[serde(with = "Decimal")]
     pub single_bytes: u64,
-    /// Likewise in pools that survive more.
+    /// The mean bytes held in pools that survive two or more losses.
     #[serde(with = "Decimal")]
     pub double_bytes: u64,
     /// The number of challenges that the node passed.
@@ -114,6 +114,7 @@ impl NodeFigures {
             .map(|(bytes, bps)| portion(bytes, bps, BPS))
             .fold(0, u64::saturating_add)
             .min(1 << 54);
+
         let challenges = u64::from(self.passed).saturating_add(self.failed.into());
         portion(
             portion(bytes, self.availability_bps.into(), BPS),
@@ -134,6 +135,7 @@ pub(super) fn set_attestors(context: &mut Context<'_, '_>, attestors: &Attestors
         is_valid,
         "there are 1 to 7 different attestors, and a threshold between 1 and their number",
     )?;
+
     attestors
         .accounts
         .iter()
@@ -148,6 +150,7 @@ pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> O
         (1..=64).contains(&all.len()),
         "a node has 1 to 64 disks",
     )?;
+
     for Registration {
         disk,
         account,
@@ -159,7 +162,8 @@ pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> O
         let is_new = context
             .get(&PAYOUTS, disk)
             .is_none_or(|(_, known_ms)| known_ms < *signed_ms);
-        // A registration from a clock far ahead could not be replaced.
+        // Only a later registration replaces this one, so a date far in the future would block all
+        // updates.
         let is_timely = *signed_ms <= context.time.plus(3_600_000).0;
         let message = Registration::message(&context.chain, account, *signed_ms);
         if !(is_new
@@ -169,6 +173,7 @@ pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> O
         {
             return Err(Error::BadRegistration.into());
         }
+
         context.appoint(*account);
         context.put(&PAYOUTS, disk, &(*account, *signed_ms));
     }
@@ -188,6 +193,7 @@ pub(super) fn report(
         .iter()
         .position(|account| *account == sender)
         .ok_or(Error::NotAttestor)?;
+
     if period == 0
         || period.checked_add(1)
             != Some(
@@ -199,6 +205,7 @@ pub(super) fn report(
     {
         return Err(Error::WrongPeriod.into());
     }
+
     let is_valid = nodes.len() <= MAX_NODES
         && nodes.is_sorted_by(|one, other| one.node < other.node)
         && nodes
@@ -209,6 +216,7 @@ pub(super) fn report(
         is_valid,
         "a report has at most 400 nodes, in order of their names and each once",
     )?;
+
     context.put(&REPORTS, &position(period, index as u128), &(sender, nodes));
     Ok(())
 }
@@ -232,6 +240,7 @@ pub(super) fn pay_period(
                 .then_some((attestor, nodes)),
         );
     }
+
     let threshold = usize::from(attestors.threshold.max(1));
     period.is_unattested = budget > 0 && reports.len() < threshold;
 
@@ -247,6 +256,7 @@ pub(super) fn pay_period(
             .or_default()
             .push(figures);
     }
+
     let confirmed = claims.into_iter().filter_map(|((_, account), mut all)| {
         all.sort_by_key(|figures| std::cmp::Reverse(figures.score(weights)));
         Some(NodeReward {
@@ -256,6 +266,7 @@ pub(super) fn pay_period(
         })
     });
     let mut nodes = Vec::from_iter(confirmed.take(MAX_NODES));
+
     let score = |node: &NodeReward| node.account.map_or(0, |_| node.figures.score(weights));
     let mut scores = nodes.iter().map(score).fold(0, u64::saturating_add);
     period.storage_reward = draw(context, if scores > 0 { budget } else { 0 })?;
@@ -270,6 +281,7 @@ pub(super) fn pay_period(
             });
         }
     }
+
     if !nodes.is_empty() {
         context.put(&NODE_REWARDS, &Position(period.number.into()), &nodes);
     }

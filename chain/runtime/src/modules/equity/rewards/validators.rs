@@ -18,6 +18,7 @@ pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
     let mut paid = context.get(&PAID, &()).unwrap_or(0);
     let pot = context.pot(VALIDATORS);
     let due = Allocation::Validators.due(listed_ms, context.time.0);
+
     let attendance = context.get(&ATTENDANCE, &()).unwrap_or_default();
     let mut calls = attendance
         .iter()
@@ -28,8 +29,10 @@ pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
         paid = paid.saturating_add(units);
         calls = calls.saturating_sub(own);
     }
+
     context.put(&PAID, &(), &paid);
     Request::ClearAttendance.send(context, GOV_MODULE)?;
+
     let of_day = context.time.0.saturating_sub(listed_ms) % DAY_MS;
     Ok((paid < Allocation::Validators.total())
         .then(|| context.time.0.saturating_sub(of_day).saturating_add(DAY_MS)))

@@ -24,7 +24,7 @@ pub struct Call {
     pub contract: u32,
     /// The method's name.
     pub method: String,
-    /// Texts that are not empty, of 16 KiB together.
+    /// The arguments: non-empty strings of at most 16 KiB in total.
     #[serde(default)]
     pub arguments: Vec<String>,
     /// The only amount that the call can take from its sender.
@@ -38,7 +38,8 @@ pub struct Call {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
 pub enum Act {
-    /// A member deploys a module, whose method `init` gets the arguments. The event `deployed` has its id.
+    /// A member deploys a WebAssembly module, whose method `init` gets the arguments. The event
+    /// `deployed` has the new contract's id.
     Deploy {
         name: String,
         #[serde(with = "Base64")]
@@ -57,7 +58,8 @@ pub enum Act {
     SetApproved { contract: u32, is_approved: bool },
     /// The owner disables its contract. Only the council can enable it again.
     Stop { contract: u32 },
-    /// The owner pays from its disabled contract, up to what `to` has paid to it and not got back.
+    /// The owner refunds `to` from its disabled contract, up to the net amount that `to` has paid
+    /// in.
     Return {
         contract: u32,
         to: AccountId,

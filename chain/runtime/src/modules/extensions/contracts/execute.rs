@@ -20,7 +20,7 @@ const INIT: &str = "init";
 const MAX_NAME: usize = 64;
 const MAX_INPUT: usize = 16 << 10;
 
-/// Returns the limit of a deployment, which covers compiling the module and running `init`.
+/// Returns the work limit of a deployment, which covers compiling the module and running `init`.
 pub(super) fn deployment_work(code: &[u8]) -> u64 {
     (code.len().min(MAX_CODE) as u64)
         .saturating_mul(32)
@@ -54,7 +54,7 @@ fn load(context: &Context<'_, '_>, contract: &Contract) -> Outcome<Arc<Program>>
     compile(&context.get(&CODE, &contract.code).ok_or(Error::OverLimit)?)
 }
 
-/// Returns the result of `run` and its work.
+/// Calls `run` with a prepaid work limit, and returns its result and the work used.
 fn within<T>(
     context: &mut Context<'_, '_>,
     limit: u64,
@@ -84,6 +84,7 @@ pub(super) fn deploy(
             "a contract's name has 1 to 64 bytes, without control characters",
         )?;
         let input = input(context, arguments)?;
+
         let program = compile(&code)?;
         let module = &program.instrumented;
         context.charge(module.load_work);
@@ -93,6 +94,7 @@ pub(super) fn deploy(
             has(INIT) || input.is_empty(),
             "the contract has no method `init`, so it takes no arguments",
         )?;
+
         let contract = Contract {
             id: context
                 .get(&LAST_ID, &())
@@ -115,6 +117,7 @@ pub(super) fn deploy(
                 && module.imports.iter().all(|import| import.is_pure()),
             is_approved: false,
         };
+
         context.put(&LAST_ID, &(), &contract.id);
         context.put(&CODE, &contract.code, &code);
         contract.save(context);
@@ -136,6 +139,7 @@ pub(super) fn deploy(
                 contract: contract.id,
             },
         );
+
         host::run(
             context,
             &contract,
@@ -145,10 +149,12 @@ pub(super) fn deploy(
             None,
         )
     };
+
     within(context, deployment_work(&code), deploy).map(drop)
 }
 
-/// Returns the work that a call pays for. Less than one unit would cost nothing.
+/// Returns the work that a call pays for. A nonzero limit counts as at least `WORK_UNIT`, because
+/// less would be free.
 pub(super) fn call_work(limit: u64) -> u64 {
     if limit == 0 {
         0
@@ -157,7 +163,8 @@ pub(super) fn call_work(limit: u64) -> u64 {
     }
 }
 
-/// A call pays even if it fails or is a retry, because the mempool has reserved its work. A retry can have the limit 0.
+/// Runs a call once per reference. The call pays for its limit even if it fails or is a retry,
+/// because the mempool has reserved that work. A retry can have the limit 0.
 pub(super) fn call_once(
     context: &mut Context<'_, '_>,
     call: &Call,
@@ -179,6 +186,7 @@ pub(super) fn call_once(
             invoke(context, call, limit, reference)
         },
     );
+
     context.charge(unpaid);
     outcome
 }
@@ -195,10 +203,12 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &st
             contract.methods.contains(&call.method),
             Error::UnknownMethod,
         )?;
+
         let program = load(context, &contract)?;
         if let Some(funds) = call.funds {
             take_payment(context, &contract, funds, reference)?;
         }
+
         host::run(
             context,
             &contract,
@@ -208,6 +218,7 @@ fn invoke(context: &mut Context<'_, '_>, call: &Call, limit: u64, reference: &st
             call.funds,
         )
     })?;
+
     emit(context, NAME, &Event::Returned { output, work });
     Ok(())
 }

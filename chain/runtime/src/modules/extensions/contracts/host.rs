@@ -15,12 +15,14 @@ use crate::settlement::move_cover;
 const MAX_KEY: usize = 192;
 const MAX_VALUE: usize = 1024;
 const MAX_TOPIC: usize = 32;
-/// The work of reading a key that the contract chooses, which may need the disk, and of writing one, which changes the
-/// state's trie. The ledger's usual charges come on top.
+/// The work of reading a contract's key, which may need the disk. The ledger's usual charges come
+/// on top.
 const READ_WORK: u64 = 256;
+/// The extra work of writing a contract's key, which changes the state trie.
 const WRITE_WORK: u64 = 512;
 const ADDRESS_WORK: u64 = 64;
 
+/// The host side of one contract call.
 struct Ledger<'a, 'b, 'c> {
     context: &'a mut Context<'b, 'c>,
     contract: &'a Contract,
@@ -73,6 +75,7 @@ impl Ledger<'_, '_, '_> {
             is_text(key, MAX_KEY),
             "a contract's key has 1 to 192 bytes",
         )?;
+
         self.context.charge(READ_WORK);
         let at = slot_position(self.contract.id, key);
         let slot = self.context.get(&SLOTS, &at);
@@ -84,7 +87,8 @@ impl Ledger<'_, '_, '_> {
         Ok((at, slot))
     }
 
-    /// Lowers what the owner can return: first to the caller, whose funds are passed on, and then to the recipient.
+    /// Deducts a payout from the payments that the owner can refund. It counts first against the
+    /// funds that the caller attached, and then against the recipient's payments.
     fn count_payout(&mut self, to: AccountId, asset: AssetId, units: u64) {
         let attached = self
             .funds
@@ -145,6 +149,7 @@ impl Ledger<'_, '_, '_> {
                     value.len() <= MAX_VALUE,
                     "a contract's value has at most 1,024 bytes",
                 )?;
+
                 let (at, _) = self.slot(key)?;
                 self.context.charge(WRITE_WORK);
                 match value {
@@ -170,6 +175,7 @@ impl Ledger<'_, '_, '_> {
                 let merchant = self.account(merchant)?;
                 members::authorize(self.context, &merchant, Right::Till)
                     .map_err(|_| Error::NotTill)?;
+
                 let change = Change::Award {
                     customer: Customer::Account(self.account(customer)?),
                     units: parse_units(units)?,
@@ -240,6 +246,7 @@ pub(super) fn run(
             passed_on: 0,
             outcome: Ok(String::new()),
         };
+
         let has_returned = program.run(method, &mut ledger).result.is_ok();
         let output = ledger.outcome?;
         ensure(has_returned, Error::Trapped)?;

@@ -32,7 +32,7 @@ impl Module for Contracts {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&CONTRACTS, &CODE];
 
     type Act = Act;
-    /// The first contract whose account is not marked yet.
+    /// The migration's cursor: the id of the first contract whose account is not marked yet.
     type Due = u32;
     type Event = Event;
     type Query = query::Query;
@@ -44,6 +44,7 @@ impl Module for Contracts {
             act.electorate().is_none() || context.sender == wmall_ledger::council(),
             Code::NotCouncil,
         )?;
+
         match act {
             Act::Deploy {
                 name,
@@ -119,6 +120,7 @@ impl Module for Contracts {
         let Some(slot) = state.get(&SLOTS, &at)? else {
             return Ok(Vec::new());
         };
+
         let owner = state
             .get(&CONTRACTS, &group_of(at))?
             .map(|contract| contract.owner);

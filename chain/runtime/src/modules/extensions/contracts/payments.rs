@@ -1,4 +1,4 @@
-//! Who has paid a contract, and the return of those payments. Needs protocol 5.
+//! Tracks payments to contracts, and refunds them. Needs protocol 5.
 //!
 //! An owner can return to each payer only what that payer's calls have left in the contract, and
 //! the contract has not paid back or spent.
@@ -11,7 +11,8 @@ use super::state::{CONTRACTS, Contract};
 use crate::modules::prelude::*;
 use crate::settlement::move_cover;
 
-/// What each account has paid to a contract in an asset, less what it got back, and what its own calls passed on.
+/// Each account's net payments to a contract in an asset: the amount paid, less refunds and less
+/// the funds that the account's own calls passed on.
 pub(super) const PAYMENTS: Table<Position, (AccountId, Funds)> =
     Table::new(CONTRACTS_MODULE, "payments");
 
@@ -19,7 +20,8 @@ pub(super) const PAYMENTS: Table<Position, (AccountId, Funds)> =
 pub(super) const TOTALS: Table<(u32, AssetId), u128> =
     Table::new(CONTRACTS_MODULE, "payment-totals");
 
-/// Returns a payer's part of a balance. If the contract has spent some of the payments, all payers share that.
+/// Returns a payer's share of a contract's balance. If the contract has spent some of the payments,
+/// all payers bear the shortfall pro rata.
 pub(super) fn returnable(paid: u64, balance: u64, total: u128) -> u64 {
     let share = u128::from(paid)
         .saturating_mul(balance.into())
@@ -54,6 +56,7 @@ pub(super) fn update(
         0 => context.delete(&PAYMENTS, &at),
         units => context.put(&PAYMENTS, &at, &(payer, Funds { asset, units })),
     }
+
     let total = context.get(&TOTALS, &(contract, asset)).unwrap_or(0);
     context.put(
         &TOTALS,
@@ -86,7 +89,7 @@ pub(super) fn stop(context: &mut Context<'_, '_>, id: u32) -> Outcome {
     Ok(())
 }
 
-/// Pays from a disabled contract for its owner, up to what the recipient has paid.
+/// Lets the owner refund a payer from a disabled contract, up to the payer's share of the balance.
 pub(super) fn give_back(
     context: &mut Context<'_, '_>,
     id: u32,
@@ -105,7 +108,8 @@ pub(super) fn give_back(
     )
 }
 
-/// Pays from a disabled contract, and returns the recipient's earlier part of the balance.
+/// Pays from a disabled contract, and returns the recipient's share of the balance before the
+/// payment.
 pub(super) fn pay_out(
     context: &mut Context<'_, '_>,
     contract: &Contract,
@@ -122,7 +126,7 @@ pub(super) fn pay_out(
     pay(context, &from, &to, asset, units)?;
     move_cover(context, asset, from, Some(to), units)?;
 
-    // Each unit that is returned also settles its part of what the contract has spent.
+    // A refund also writes off a proportional part of what the contract has spent.
     let settled = total
         .saturating_mul(units.into())
         .div_ceil(balance.max(1).into());

@@ -8,7 +8,7 @@ use crate::modules::prelude::*;
 
 impl Positions for Contracts {
     fn list(listing: &mut Listing<'_>) -> Read<()> {
-        // A contract may have paid any part of a payment on, so no sum can be audited.
+        // A contract may have spent any part of a payment, so the audit skips these positions.
         let Some(owner) = listing.owner() else {
             return Ok(());
         };

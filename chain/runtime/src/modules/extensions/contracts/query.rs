@@ -92,6 +92,7 @@ impl ModuleQuery for Query {
                 {
                     return Ok(Response::Slots(Vec::new()));
                 }
+
                 let (first, last) = positions(contract, 0).into_inner();
                 let first = after.map_or(first, |key| {
                     slot_position(contract, &key).0.saturating_add(1)
@@ -110,6 +111,7 @@ impl ModuleQuery for Query {
                     reference: String::new(),
                 };
                 let (receipt, reason) = dry_run(state, caller, Time(at_ms), &act.body())?;
+
                 let (output, work) = Event::returned_in(&receipt).unwrap_or_default();
                 let code = receipt.code;
                 let reason = (code != 0).then(|| reason.unwrap_or_else(|| crate::explain(code)));

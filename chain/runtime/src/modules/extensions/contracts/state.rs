@@ -30,7 +30,7 @@ pub struct Contract {
     pub methods: Vec<String>,
     /// The work that each call pays for compiling the module.
     pub load_work: u64,
-    /// False while the council has disabled it.
+    /// False if the council has disabled the contract, or its owner has stopped it.
     pub is_enabled: bool,
     /// Whether it has the methods of a voting script, and no access to the ledger.
     pub is_script: bool,

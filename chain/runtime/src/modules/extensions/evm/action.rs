@@ -14,7 +14,7 @@ use crate::wmall::in_wmall;
 pub enum Act {
     /// The council appoints the next committee. The token cannot change once a committee is in office.
     Appoint { token: Token, mandate: Mandate },
-    /// The council stops the ledger's side of the bridge, or lets it go on.
+    /// The council halts or reopens the ledger's side of the bridge.
     Halt { is_halted: bool },
     /// Locks WMALL, to be minted within `timeout_s`. The reference is optional.
     Send {
@@ -28,9 +28,9 @@ pub enum Act {
     Attest(Vec<Attestation>),
     /// A signer stops the ledger's side of the bridge, until a quorum resumes it.
     Pause,
-    /// A signer or a vault's gateway reports that it runs.
+    /// A signer or a vault's gateway sends a heartbeat with its health.
     Report { is_healthy: bool },
-    /// A payment gateway publishes its stablecoin vault, for good.
+    /// A payment gateway publishes its stablecoin vault, which cannot be changed later.
     OpenVault {
         evm_chain: u64,
         address: EvmAddress,
@@ -120,7 +120,7 @@ impl Action for Act {
         })
     }
 
-    /// The action does not name its asset, so this counts it for any.
+    /// The action does not name its asset, so its amount counts against every asset.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Send { units, .. } | Self::Cover { units } = self {
             *units

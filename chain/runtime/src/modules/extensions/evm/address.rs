@@ -30,7 +30,8 @@ pub fn keccak(bytes: &[u8]) -> [u8; 32] {
 #[serde(into = "String", try_from = "String")]
 pub struct EvmAddress(pub [u8; 20]);
 
-/// Returns the reference of a withdrawal to an EVM address. `own` tells a holder's withdrawals apart.
+/// Returns the reference of a withdrawal to an EVM address. `own` is the holder's own id for the
+/// withdrawal.
 pub fn withdrawal_reference(to: EvmAddress, own: &str) -> String {
     format!("{to} {own}")
 }
@@ -53,6 +54,7 @@ impl fmt::Display for EvmAddress {
                 digit
             }
         };
+
         write!(
             out,
             "0x{}",
@@ -61,7 +63,7 @@ impl fmt::Display for EvmAddress {
     }
 }
 
-/// Digits in one case have no checksum.
+/// Verifies the checksum only for mixed case: an all-lowercase or all-uppercase address has none.
 impl std::str::FromStr for EvmAddress {
     type Err = &'static str;
 
@@ -74,6 +76,7 @@ impl std::str::FromStr for EvmAddress {
             .ok_or(FORM)?;
         let lower = digits.to_ascii_lowercase();
         let address = Self(Hexadecimal::deserialize(serde_json::json!(lower)).map_err(|_| FORM)?);
+
         if digits != lower
             && digits != digits.to_ascii_uppercase()
             && !address.to_string().ends_with(digits)
@@ -118,6 +121,7 @@ mod tests {
         ] {
             assert_eq!(form.parse::<EvmAddress>().unwrap().to_string(), text);
         }
+
         for wrong in [&text.replace('6', "7"), &text[2..], &text[..40]] {
             assert!(wrong.parse::<EvmAddress>().is_err());
         }

@@ -54,6 +54,7 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
             sent_today: 0,
             released_today: 0,
         });
+
     require(
         context,
         bridge.token == token,
@@ -70,6 +71,7 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
         !is_handing_over(context, &bridge),
         "both committees have signed an earlier appointment; relay it, or wait until it is 7 days old",
     )?;
+
     let Mandate {
         signers,
         minimum,
@@ -82,6 +84,7 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
         is_bounded,
         "the daily limit is 1 to 10,000 times the minimum, which is at least 1 unit",
     )?;
+
     // An account has one vote in a handover, so it cannot sign with an old and a new key.
     let is_consistent = |old: &Signatory| {
         signers
@@ -100,10 +103,12 @@ pub(super) fn appoint(context: &mut Context<'_, '_>, token: Token, mandate: Mand
             .flat_map(|old| &old.signers)
             .all(is_consistent);
     ensure(is_sound, Error::WeakCommittee)?;
+
     for signer in signers {
         context.check_account(&signer.account)?;
         context.appoint(signer.account);
     }
+
     context.delete(&VOTES, &Matter::Handover);
     context.delete(&VOTES, &Matter::Installation);
     bridge.next = Some(mandate);
@@ -120,6 +125,7 @@ pub(super) fn pause(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outco
             .is_some_and(|mandate| mandate.has(&context.sender)),
         Error::NotSigner,
     )?;
+
     bridge.paused_by = Some(context.sender);
     bridge.pauses = add(bridge.pauses, 1)?;
     context.delete(&VOTES, &Matter::Resumption);
@@ -185,6 +191,7 @@ fn vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestatio
     else {
         return false;
     };
+
     let matter = attestation.matter();
     let mut votes = context.get(&VOTES, &matter).unwrap_or_default();
     votes.retain(|vote| {
@@ -196,6 +203,7 @@ fn vote(context: &mut Context<'_, '_>, bridge: &Bridge, attestation: &Attestatio
         attestation: attestation.clone(),
     });
     context.put(&VOTES, &matter, &votes);
+
     votes.retain(|vote| {
         mandate.has(&vote.signer)
             && (matter == Matter::Resumption || vote.attestation.agrees_with(attestation))
@@ -214,6 +222,7 @@ pub(super) fn attest(
             .any(|mandate| mandate.has(&context.sender)),
         Error::NotSigner,
     )?;
+
     let is_valid = all.len() <= MAX_ATTESTATIONS
         && all
             .iter()
@@ -224,14 +233,17 @@ pub(super) fn attest(
         is_valid,
         "an action has at most 32 attestations, and a signature has 65 bytes",
     )?;
+
     for attestation in all {
         if !vote(context, bridge, &attestation) {
             continue;
         }
-        // Signatures stay for the relays.
+
+        // Keep the votes that carry signatures, because the relays need them.
         if attestation.signature().is_none() {
             context.delete(&VOTES, &attestation.matter());
         }
+
         match attestation {
             Attestation::Approve { .. } | Attestation::Endorse { .. } => {}
             Attestation::Minted { transfer } => {

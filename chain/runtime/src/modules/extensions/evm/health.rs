@@ -19,6 +19,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
     let age = |at_ms| now_ms.saturating_sub(at_ms);
     let mut found = Vec::new();
     let mut services = Vec::new();
+
     if let Some(bridge) = state.get(&BRIDGE, &())? {
         found.extend(
             bridge
@@ -30,6 +31,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
                 .paused_by
                 .map(|signer| format!("signer {} has paused the bridge", signer.address())),
         );
+
         let late = bridge.next.filter(|_| age(bridge.appointed_ms) > STUCK_MS);
         found.extend(late.map(|next| {
             format!(
@@ -37,16 +39,19 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
                 next.number
             )
         }));
+
         let waiting = page(state, &WAITING, 0..=u64::MAX.into(), 1)?
             .pop()
             .filter(|at_ms| age(*at_ms) > DAY_MS + STUCK_MS);
         found.extend(waiting.map(|_| "a burn has waited for its release for over a day".into()));
+
         for (id, _) in page(state, &OPEN, 0..=u64::MAX.into(), 1)? {
             let stuck = state
                 .get(&TRANSFERS, &id)?
                 .filter(|transfer| age(transfer.sent_ms) > STUCK_MS);
             found.extend(stuck.map(|_| format!("transfer {id} has been open for over an hour")));
         }
+
         services.extend(
             bridge
                 .mandate
@@ -55,6 +60,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
                 .map(|signer| ("signer", signer.account)),
         );
     }
+
     for vault in page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)? {
         let is_active = state
             .get(&MEMBERS, &vault.gateway)?
@@ -64,6 +70,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
             .get(&REPORTS, &vault.gateway)?
             .is_some_and(|(at_ms, _)| age(at_ms) <= 3 * REPORT_EVERY_MS);
         services.extend((is_active || is_running).then_some(("stablecoin gateway", vault.gateway)));
+
         for oldest in page(state, &WITHDRAWALS, positions(vault.member, 0), 1)? {
             let is_stuck = age(oldest
                 .until_ms
@@ -77,6 +84,7 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
             }));
         }
     }
+
     for (role, account) in services {
         match state
             .get(&REPORTS, &account)?
@@ -92,5 +100,6 @@ pub fn problems(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateErro
             )),
         }
     }
+
     Ok(found)
 }

@@ -42,10 +42,12 @@ fn open_vault(
         quote.decimals <= 18,
         "a price has at most 18 decimals",
     )?;
+
     let gateway = members::active(context, &context.sender, Role::Gateway)?;
     let at = Position(gateway.id.into());
     // A second vault would not know which payouts the first has made.
     ensure(context.get(&VAULTS, &at).is_none(), Error::HasVault)?;
+
     let first_payout = context.get(&PAYOUT_COUNTS, &gateway.id).unwrap_or(0);
     context.put(
         &VAULTS,
@@ -71,6 +73,7 @@ fn report(context: &mut Context<'_, '_>, is_healthy: bool) -> Outcome {
         .ok()
         .and_then(|member| context.get(&VAULTS, &Position(member.id.into())));
     ensure(is_signer || vault.is_some(), Error::NotSigner)?;
+
     context.put(&REPORTS, &sender, &(context.time.0, is_healthy));
     Ok(())
 }
@@ -96,6 +99,7 @@ impl Module for Evm {
             act.electorate().is_none() || context.sender == wmall_ledger::council(),
             Code::NotCouncil,
         )?;
+
         match act {
             Act::Appoint { token, mandate } => committee::appoint(context, token, mandate),
             Act::Halt { is_halted } => transfers::update(context, |_, bridge| {
@@ -130,7 +134,8 @@ impl Module for Evm {
         transfers::update(context, |_, _| Ok(()))
     }
 
-    /// A successor can lack the last transfers of its predecessor, so the council must compare both sides first.
+    /// Halts an inherited bridge. A successor chain can lack its predecessor's last transfers, so
+    /// the council must compare both sides before reopening it.
     fn launch(
         _: NoSection,
         _: &wmall_ledger::Genesis,
@@ -155,6 +160,7 @@ impl Module for Evm {
         let Some((bridge, wmall)) = state.get(&BRIDGE, &())?.zip(state.get(&WMALL, &())?) else {
             return Ok(None);
         };
+
         let open = all(state, &OPEN)?
             .into_iter()
             .map(|(id, _)| state.get(&TRANSFERS, &id))

@@ -73,6 +73,7 @@ impl ModuleQuery for Query {
                 let frozen = state
                     .get(&wmall_ledger::SUSPENDED, &())?
                     .unwrap_or_default();
+
                 for (id, sender) in page(
                     state,
                     &OPEN,

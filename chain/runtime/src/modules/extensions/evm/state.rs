@@ -5,7 +5,7 @@ use crate::modules::prelude::*;
 
 /// Maximum number of attestations in one action, and of burns that can be attested ahead of an unconfirmed one.
 pub const MAX_ATTESTATIONS: usize = 32;
-/// The account that has the WMALL behind the token.
+/// The module account that holds the WMALL backing the token.
 pub(super) const LOCKED: &str = "locked";
 
 /// The bridge, once the council has appointed a committee.
@@ -18,13 +18,13 @@ pub const BURNS: Table<u64, Burn> = Table::new(EVM_MODULE, "burns");
 pub const VAULTS: Table<Position, Vault> = Table::new(EVM_MODULE, "vaults");
 /// The id and the sender of each open transfer, by its number.
 pub(super) const OPEN: Table<Position, (TransactionId, AccountId)> = Table::new(EVM_MODULE, "open");
-/// The time at which each burn that is not fully released was confirmed, by its number.
+/// The confirmation time of each burn that is not fully released, by the burn's number.
 pub(super) const WAITING: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
 pub(super) const VOTES: Table<Matter, Vec<Vote>> = Table::new(EVM_MODULE, "votes");
 /// The time of each signer's and vault gateway's last report, and whether it was healthy.
 pub(super) const REPORTS: Table<AccountId, (u64, bool)> = Table::new(EVM_MODULE, "reports");
 
-/// Returns how many of this many signers decide: more than two thirds.
+/// Returns the quorum of a committee of this size: more than two thirds.
 pub fn quorum(signers: usize) -> usize {
     (signers.saturating_mul(2) / 3).saturating_add(1)
 }
@@ -37,7 +37,8 @@ pub struct Token {
     pub evm_chain: u64,
     /// The contract's address.
     pub address: EvmAddress,
-    /// The hash of the transaction that created it, by which the first signers check its code.
+    /// The hash of the deployment transaction, which the first committee uses to verify the
+    /// contract's code.
     #[serde(with = "Hexadecimal")]
     pub deployment: [u8; 32],
 }
@@ -51,7 +52,7 @@ pub struct Signatory {
     pub address: EvmAddress,
 }
 
-/// A committee and its limits. Both chains have the same one.
+/// A committee and its limits. The ledger and the token store the same mandate.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Mandate {
     /// Its number, from 1.
@@ -67,7 +68,7 @@ pub struct Mandate {
 }
 
 impl Mandate {
-    /// Whether an account is a signer's.
+    /// Whether an account belongs to one of the signers.
     pub fn has(&self, account: &AccountId) -> bool {
         self.signers.iter().any(|signer| signer.account == *account)
     }
@@ -84,7 +85,7 @@ pub struct Bridge {
     pub token: Token,
     /// The committee in office.
     pub mandate: Option<Mandate>,
-    /// The committee that the council has appointed, until it has seen the token accept it.
+    /// The appointed committee, until a quorum of it attests that the token has accepted it.
     pub next: Option<Mandate>,
     /// The time of the last appointment, in milliseconds since the Unix epoch.
     pub appointed_ms: u64,
@@ -107,7 +108,7 @@ pub struct Bridge {
     /// The sum of all releases.
     #[serde(with = "Decimal")]
     pub released: u64,
-    /// The day of the next two sums, counted from the Unix epoch.
+    /// The day that `sent_today` and `released_today` cover, counted from the Unix epoch.
     pub day: u64,
     /// That day's transfers, less those that were refunded.
     #[serde(with = "Decimal")]
@@ -170,7 +171,7 @@ pub enum Progress {
     Refunded,
 }
 
-/// A transfer to the EVM chain. It is public there, so it does not name its sender.
+/// A transfer to the EVM chain. Transfers are public on that chain, so the record omits the sender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "EvmTransfer")]
 pub struct Outbound {
@@ -238,7 +239,7 @@ pub enum Attestation {
         #[serde(with = "Base64")]
         signature: Vec<u8>,
     },
-    /// The token has the next committee.
+    /// The token has accepted the next committee.
     Installed { token: Token, mandate: Mandate },
     /// Agrees to end this pause of the ledger's side, with the signature that ends the token's pause.
     Resume {
@@ -262,7 +263,7 @@ pub enum Matter {
     Burn(u64),
     /// The signatures for the next committee.
     Handover,
-    /// Whether the token has the next committee.
+    /// Whether the token has accepted the next committee.
     Installation,
     /// The end of a pause.
     Resumption,
@@ -291,7 +292,8 @@ impl Attestation {
         }
     }
 
-    /// Whether two attestations on one matter say the same. Signers can see an expiry in different blocks.
+    /// Whether two attestations on the same matter agree. Any two expiries agree, because signers
+    /// can observe an expiry in different blocks.
     pub fn agrees_with(&self, other: &Self) -> bool {
         self == other || matches!((self, other), (Self::Expired { .. }, Self::Expired { .. }))
     }
@@ -303,7 +305,8 @@ impl Attestation {
 pub struct Vote {
     /// The signer's account.
     pub signer: AccountId,
-    /// The number of its committee then. It votes again on a new one, whose quorum can be smaller.
+    /// The number of the signer's committee when it voted. The signer votes again under a new
+    /// committee, whose quorum can be smaller.
     pub committee: u64,
     /// Its latest attestation on the matter.
     pub attestation: Attestation,

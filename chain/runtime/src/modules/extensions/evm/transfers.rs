@@ -13,6 +13,7 @@ use crate::wmall::{in_wmall, listed};
 /// Maximum number of burns that one step releases.
 const MAX_RELEASES: usize = 64;
 
+/// Loads the bridge, and resets its daily totals if a new UTC day has begun.
 fn load(context: &Context<'_, '_>) -> Outcome<Bridge> {
     let bridge = context.get(&BRIDGE, &()).ok_or(Error::NoBridge)?;
     let day = context.time.0 / DAY_MS;
@@ -57,6 +58,7 @@ pub(super) fn send(
         }
         .into());
     }
+
     let is_account = ![EvmAddress::default(), bridge.token.address].contains(&to);
     require(
         context,
@@ -68,9 +70,11 @@ pub(super) fn send(
         (60..=7 * DAY_S).contains(&timeout_s.into()),
         "a transfer's timeout is 1 minute to 7 days",
     )?;
+
     let sender = context.sender;
     let locked = context.pot(LOCKED);
     pay(context, &sender, &locked, listed(context)?, units)?;
+
     let transfer = Outbound {
         id: context.id,
         number: bridge.transfers,
@@ -86,6 +90,7 @@ pub(super) fn send(
         &Position(transfer.number.into()),
         &(transfer.id, sender),
     );
+
     bridge.transfers = add(bridge.transfers, 1)?;
     bridge.pending = add(bridge.pending, units)?;
     bridge.sent_today = add(bridge.sent_today, units)?;
@@ -102,6 +107,7 @@ pub(super) fn close(
     let transfer = context.get(&TRANSFERS, &id).ok_or(Code::Malformed)?;
     let at = Position(transfer.number.into());
     let (_, sender) = context.get(&OPEN, &at).ok_or(Code::Malformed)?;
+
     context.delete(&OPEN, &at);
     context.delete(&VOTES, &Matter::Approval(id));
     context.put(
@@ -117,7 +123,9 @@ pub(super) fn close(
         bridge.minted = add(bridge.minted, transfer.units)?;
         return Ok(());
     }
-    // Otherwise a small holder could use up the limit with transfers that expire.
+
+    // A refund restores the daily limit, or a small holder could exhaust it with transfers that
+    // expire.
     if transfer.sent_ms / DAY_MS == bridge.day {
         bridge.sent_today = bridge.sent_today.saturating_sub(transfer.units);
     }
@@ -128,6 +136,7 @@ pub(super) fn close(
 pub(super) fn cover(context: &mut Context<'_, '_>, bridge: &mut Bridge, units: u64) -> Outcome {
     ensure(bridge.mandate.is_some(), Error::NoBridge)?;
     require(context, units > 0, AMOUNT_RULE)?;
+
     bridge.minted = add(bridge.minted, units)?;
     let sender = context.sender;
     let locked = context.pot(LOCKED);
@@ -145,6 +154,7 @@ pub(super) fn confirm_burn(
     if context.check_account(&burn.to).is_ok() {
         context.put(&WAITING, &Position(number.into()), &{ context.time.0 });
     }
+
     while context.get(&BURNS, &bridge.next_burn).is_some() {
         bridge.next_burn = bridge.next_burn.saturating_add(1);
     }
@@ -155,6 +165,7 @@ fn release(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
     let Some(limit) = bridge.open_mandate().map(|mandate| mandate.daily_limit) else {
         return Ok(());
     };
+
     let waiting = context.scan(&WAITING, 0..=u64::MAX.into(), MAX_RELEASES);
     let mut again_ms = (waiting.len() == MAX_RELEASES).then_some(context.time.0);
     for (at, _) in waiting {
@@ -176,12 +187,14 @@ fn release(context: &mut Context<'_, '_>, bridge: &mut Bridge) -> Outcome {
             }
             context.put(&BURNS, &number, &burn);
         }
+
         if burn.released < burn.units {
             again_ms = Some(add(bridge.day, 1)?.saturating_mul(DAY_MS));
             break;
         }
         context.delete(&WAITING, &at);
     }
+
     if let Some(at) = again_ms.map(Time) {
         context.cancel_named(Priority::System, at, &());
         context.schedule_named(Priority::System, at, &(), Vec::new());

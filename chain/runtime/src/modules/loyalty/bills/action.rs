@@ -65,6 +65,7 @@ impl Action for Act {
                 .iter()
                 .map(|sale| points_of(&sale.merchant, &sale.units)),
         );
+
         match convert.is_empty() {
             true => say!("[Pay|Paid] {amount} at {merchant}", amount, merchant),
             false => say!(
@@ -82,7 +83,7 @@ impl Action for Act {
         vec![bill.merchant]
     }
 
-    /// The action does not name its assets, so this counts it for any.
+    /// The action does not name its assets, so its largest amount counts against every asset.
     fn outgoing(&self, _: AssetId) -> u64 {
         let Self::Pay { bill, convert, .. } = self;
         convert

@@ -43,11 +43,13 @@ impl Module for Bills {
         let Bill {
             merchant, units, ..
         } = bill;
+
         if let Some(first) = context.get(&PAYMENTS, &bill) {
             ensure(first.payer == payer, Error::BillPaid)?;
             emit(context, Self::NAME, &Event::Repeated(first));
             return Ok(());
         }
+
         ensure(context.time.0 <= until_ms, Error::BillExpired)?;
         require(
             context,
@@ -70,6 +72,7 @@ impl Module for Bills {
             convert.len() <= max,
             "a payment converts at most 8 kinds of points, and a redemption none",
         )?;
+
         if bill.in_points {
             points::redeem_for_bill(context, &merchant, units)?;
         } else {
@@ -77,6 +80,7 @@ impl Module for Bills {
             mall::sell_all(context, convert)?;
             pay(context, &payer, &merchant, point::point(context)?, units)?;
         }
+
         let payment = Payment {
             merchant,
             payer,

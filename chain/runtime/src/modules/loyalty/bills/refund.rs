@@ -10,7 +10,8 @@ use crate::modules::prelude::*;
 use crate::point::{in_point, point};
 use crate::{points, settlement};
 
-/// What a merchant gives back for an order or a bill. Without lines and an amount, that is all that is left.
+/// A merchant's refund of an order or a bill. If it has neither lines nor an amount, the whole
+/// remainder is refunded.
 #[derive(
     Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema,
 )]
@@ -23,12 +24,13 @@ pub struct Refund {
     pub units: Option<u64>,
     /// Whether the lines' units become available again.
     pub restock: bool,
-    /// The sender's id for the refund, which counts once. It is optional.
+    /// An optional id from the sender, which makes the refund idempotent.
     pub reference: String,
 }
 
 impl Refund {
-    /// Returns the amount: the stated one, or else `price`. `show` formats what is `left` of the payment.
+    /// Returns the amount to refund, which defaults to `price`. Fails if it exceeds `left`, the
+    /// remainder of the payment, which `show` formats for the error.
     pub(crate) fn amount(
         &self,
         price: u64,
@@ -74,7 +76,8 @@ impl Bill {
     }
 }
 
-/// Refunds a bill in what was paid: a till gives points back, and finance staff pay POINT.
+/// Refunds a bill in the asset that was paid: a till refunds points, and finance staff refund
+/// POINT.
 pub(crate) fn refund(context: &mut Context<'_, '_>, bill: &Bill, refund: &Refund) -> Outcome {
     let right = if bill.in_points {
         Right::Till

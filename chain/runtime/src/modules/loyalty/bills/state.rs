@@ -5,10 +5,12 @@ use crate::modules::prelude::*;
 /// The bills that have been paid.
 pub const PAYMENTS: Table<Bill, Payment> = Table::new(BILLS_MODULE, "payments");
 
-/// The units that were refunded of each bill. Needs protocol 5. The mall runs all refunds, so the table is its own.
+/// The units refunded of each bill. Needs protocol 5. The table belongs to the mall module, which
+/// runs all refunds.
 pub(crate) const REFUNDED: Table<Bill, u64> = Table::new(MALL_MODULE, "bill-refunds");
 
-/// What a till asks for. The amount is part of its identity, so paying less neither settles nor blocks a bill.
+/// A till's request for payment. The amount is part of the bill's identity, so paying less neither
+/// settles nor blocks the bill.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Bill {
     /// The merchant that is paid.

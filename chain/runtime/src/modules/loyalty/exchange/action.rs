@@ -113,6 +113,7 @@ impl Action for Act {
             _ => (None, None),
         };
         let at_least = |limit: Part| message!("at least {limit}", limit).into();
+
         match self {
             Self::SetRate {
                 merchant, price, ..
@@ -185,7 +186,7 @@ impl Action for Act {
         }
     }
 
-    /// The actions do not name their assets, so this counts them for any.
+    /// The actions do not name their assets, so their amounts count against every asset.
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
             Self::Sell { units, .. }

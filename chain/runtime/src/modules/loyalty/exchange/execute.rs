@@ -19,7 +19,8 @@ use crate::wmall::pay_income;
 #[derive(Clone, Copy)]
 pub(crate) struct Proceeds {
     pub(crate) point: u64,
-    /// Whether the deposit returned the purchase price, because it cannot pay the current one.
+    /// Whether the merchant's deposit refunded the purchase price, because it cannot pay the
+    /// current price.
     is_refund: bool,
 }
 
@@ -38,8 +39,9 @@ impl Proceeds {
 }
 
 impl Market {
-    /// Returns the market of a merchant's points. New exposure to the merchant `needs_standing`. A merchant that
-    /// has lost its standing cannot post rates, so its last one does not go stale.
+    /// Returns the market of a merchant's points. Set `needs_standing` for a trade that adds
+    /// exposure to the merchant. A merchant that has lost its standing cannot post rates, so its
+    /// last rate does not go stale.
     pub(crate) fn open(
         context: &Context<'_, '_>,
         merchant: &AccountId,
@@ -51,6 +53,7 @@ impl Market {
         if context.is_active(Rule::Suspensions) {
             members::member(context, merchant)?.check_not_frozen(context)?;
         }
+
         let is_stale = rate.at(now_ms).until_ms <= now_ms;
         if needs_standing || is_stale {
             match check_standing(context, &members::member(context, merchant)?) {
@@ -59,6 +62,7 @@ impl Market {
                 _ => {}
             }
         }
+
         Ok(Self::new(
             program,
             &rate,
@@ -97,6 +101,7 @@ impl Market {
             value = paid;
         }
         ensure(point != 0, Error::TradeTooSmall)?;
+
         let seller = context.sender;
         context.burn(&seller, self.program.asset, units)?;
         self.post(context, LineKind::PointsSold, value, units)?;
@@ -112,6 +117,7 @@ impl Market {
             Some(seller),
             value.saturating_sub(point),
         )?;
+
         Ok(Proceeds {
             point,
             is_refund: refund.is_some(),
@@ -140,6 +146,7 @@ impl Market {
             .zip(self.ask().cost(units))
             .ok_or(Code::Overflow)?;
         ensure(units != 0, Error::TradeTooSmall)?;
+
         let buyer = context.sender;
         self.post(context, LineKind::PointsBought, value, units)?;
         pay_income(
@@ -154,6 +161,7 @@ impl Market {
             Some(buyer),
             point.saturating_sub(value),
         )?;
+
         points::issue_bought(context, &self.program.merchant, units)?;
         emit(
             context,
@@ -184,10 +192,12 @@ pub(super) fn change_rate(
         Right::Finance
     };
     check_standing(context, &members::authorize(context, merchant, right)?)?;
+
     let asset = points::program(context, merchant)?.asset;
     let before = context.get(&RATES, merchant);
     let rate = change(context, before)?;
     context.put(&RATES, merchant, &rate);
+
     emit(
         context,
         NAME,
@@ -221,6 +231,7 @@ pub(super) fn post_price(
         (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms),
         &rule,
     )?;
+
     let from = |from_ms: u64| Posted {
         price,
         from_ms,
@@ -234,6 +245,7 @@ pub(super) fn post_price(
             recent: Vec::new(),
         });
     };
+
     if context.is_active(Rule::SettleBeforeLeaving) {
         record_cut(context, merchant, rate.at(now_ms).price, price);
     }
@@ -271,6 +283,7 @@ pub(super) fn convert(
         from != to,
         "a conversion needs two different merchants",
     )?;
+
     let from = Market::open(context, from, false)?;
     let to = Market::open(context, to, true)?;
     let proceeds = from.sell(context, units)?;

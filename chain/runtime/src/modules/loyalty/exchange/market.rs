@@ -9,7 +9,8 @@ use crate::points::{PROGRAMS, Program};
 pub(crate) struct Market {
     pub(crate) program: Program,
     price: u64,
-    /// The higher of that and a pending price. Otherwise anyone could buy before a rise, and sell after it.
+    /// The higher of `price` and any pending price. Otherwise anyone could buy before a rise, and
+    /// sell after it.
     purchase_price: u64,
     /// The merchant's fee and the consumer's spread. At least one of them is 0.
     pub(super) fee_bps: u64,

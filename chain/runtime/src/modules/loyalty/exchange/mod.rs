@@ -40,13 +40,15 @@ impl Module for Exchange {
     type Section = NoSection;
 
     fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        // A retry gets a new quote, so the limit is not part of what the reference stands for.
+        // A retry gets a new quote, so the limit is left out of the content that a retry must
+        // match.
         let limit = match &mut act {
             Act::Sell { limit, .. } | Act::Buy { limit, .. } | Act::Convert { limit, .. } => {
                 std::mem::take(limit)
             }
             Act::SetRate { .. } | Act::SetMode { .. } => 0,
         };
+
         let body = act.body();
         match act {
             Act::SetRate {

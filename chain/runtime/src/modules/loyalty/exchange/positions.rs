@@ -1,4 +1,4 @@
-//! The value that a recent cut of its rate has taken from a merchant's customers.
+//! A merchant's debt to its customers for the value that their points lost in a recent rate cut.
 
 use super::Exchange;
 use super::parameters::CUT_NOTICE;

@@ -58,7 +58,8 @@ pub struct Rate {
     pub current: Posted,
     /// The change that was posted then. It replaces `current` at its `from_ms`.
     pub next: Option<Posted>,
-    /// The prices of the day before. The `until_ms` of each is when it was replaced.
+    /// The prices that were replaced within the last day. Each `until_ms` is the time of the
+    /// replacement.
     pub recent: Vec<Posted>,
 }
 
@@ -70,7 +71,8 @@ impl Rate {
             .unwrap_or(self.current)
     }
 
-    /// Posts a price, which replaces any pending change. The current price is extended instead.
+    /// Posts a price in place of any pending change. If it equals the current price, that price's
+    /// validity is extended instead.
     pub(super) fn post(&mut self, new: Posted, now_ms: u64, max_change_bps: u64) -> Outcome {
         if let Some(next) = self.next.take().filter(|next| next.from_ms <= now_ms) {
             self.recent.push(Posted {
@@ -79,13 +81,16 @@ impl Rate {
             });
             self.current = next;
         }
+
         let is_within_a_day = |old: &Posted, of: u64| old.until_ms.saturating_add(DAY_MS) > of;
         self.recent.retain(|old| is_within_a_day(old, now_ms));
+
         if new.price == self.current.price {
             let until_ms = now_ms.saturating_add(new.until_ms.saturating_sub(new.from_ms));
             self.current.until_ms = self.current.until_ms.max(until_ms);
             return Ok(());
         }
+
         let is_steep = |old: &Posted| {
             product(old.price.abs_diff(new.price), BPS) > product(old.price, max_change_bps)
         };
@@ -99,6 +104,7 @@ impl Rate {
             return Err(Error::SteepRateChange.into());
         }
         ensure(self.recent.len() < MAX_CHANGES, Error::TooManyRateChanges)?;
+
         self.next = Some(new);
         Ok(())
     }
