@@ -14,7 +14,9 @@ use wmall_client::{PutOptions, Source};
 use wmall_devnet::{Devnet, UpOptions};
 use wmall_rbft::ChainId;
 
-use crate::ledger::{ACCOUNTS, Load, RECORD, chain_of, connect, genesis_of, load, validators};
+use crate::ledger::{
+    ACCOUNTS, Load, RECORD, chain_of, connect, genesis_directory, genesis_of, load, validators,
+};
 use crate::recovery::{
     LIMIT, prove_segments, segments, status, wait_until_archived, wipe_and_recover,
 };
@@ -76,6 +78,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
 async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report) -> Result<()> {
     let store = devnet.connect().await?;
     let genesis = genesis_of(devnet)?;
+    let sections = wmall_chain_api::GenesisFiles::new(&genesis_directory(devnet)?).sections()?;
     let mut blocks = Vec::new();
     for name in segments(&store, chain).await? {
         let mut bytes = Vec::new();
@@ -91,8 +94,8 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     }
     store.close().await;
     let rate = |checks| {
-        let (count, took) =
-            wmall_chain::execute_blocks(&genesis, &blocks, checks).map_err(|e| anyhow!(e))?;
+        let (count, took) = wmall_chain::execute_blocks(&genesis, &sections, &blocks, checks)
+            .map_err(|e| anyhow!(e))?;
         anyhow::Ok(count as f64 / took.as_secs_f64())
     };
     let alone = rate(false)?;

@@ -88,8 +88,8 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
     let [mut rest, mut execution, mut logs, mut kernel] = [0.0; 4];
     for process in validators.map(|pid| Path::new("/proc").join(pid.to_string())) {
         let [user, system] = cpu_seconds_of(&process).context("a validator has exited")?;
-        rest = rest + user;
-        kernel = kernel + system;
+        rest += user;
+        kernel += system;
         for thread in std::fs::read_dir(process.join("task"))?
             .flatten()
             .map(|entry| entry.path())
@@ -113,14 +113,15 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
 }
 
 pub(crate) fn genesis_of(devnet: &Devnet) -> Result<Genesis> {
+    Ok(GenesisFiles::new(&genesis_directory(devnet)?).load()?)
+}
+
+pub(crate) fn genesis_directory(devnet: &Devnet) -> Result<std::path::PathBuf> {
     let config = wmall_client::ClientConfig::load(&devnet.layout().client())?;
-    Ok(GenesisFiles::new(
-        &config
-            .chain
-            .context("the client configuration has no chain")?
-            .genesis,
-    )
-    .load()?)
+    let chain = config
+        .chain
+        .context("the client configuration has no chain")?;
+    Ok(chain.genesis)
 }
 
 /// Returns the ID of the devnet's chain.

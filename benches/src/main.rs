@@ -128,10 +128,6 @@ impl Selection {
             _ => {}
         }
 
-        // These replay blocks from a bare genesis, without the module sections that later protocols need.
-        if self.is("archive") || self.is("recovery") {
-            options.settings.protocol = 1;
-        }
         options
     }
 }

@@ -12,7 +12,9 @@ use wmall_client::{Client, ClientConfig, Source};
 use wmall_devnet::Devnet;
 use wmall_rbft::ChainId;
 
-use crate::ledger::{Load, PACKED, chain_of, connect, genesis_of, load, validators};
+use crate::ledger::{
+    Load, PACKED, chain_of, connect, genesis_directory, genesis_of, load, validators,
+};
 use crate::report::Report;
 use crate::{RUNS, median, mib};
 
@@ -76,7 +78,8 @@ pub(crate) async fn prove_segments(
     let segments = segments(&store, &genesis.id()).await?;
     let config = ClientConfig::load(&devnet.layout().client())?;
     let last = segments.last().context("nothing is archived")?.last;
-    let validator = EmptyValidator::new(folder, &genesis).map_err(|e| anyhow!(e))?;
+    let validator = EmptyValidator::new(folder, &genesis, &genesis_directory(devnet)?)
+        .map_err(|e| anyhow!(e))?;
     let mut got = Vec::new();
     let mut proven = Vec::new();
     let mut bytes = 0;

@@ -68,7 +68,7 @@ impl Interface {
             .enable_all()
             .build()?;
         let _inside = runtime.enter();
-        let methods = EmptyValidator::new(directory, genesis)?
+        let methods = EmptyValidator::new(directory, genesis, directory)?
             .api
             .into_rpc()
             .into();

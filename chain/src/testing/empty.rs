@@ -26,13 +26,16 @@ pub struct EmptyValidator {
 
 impl EmptyValidator {
     /// Creates a validator for `genesis` in an empty directory. Must be called inside a tokio runtime.
-    pub fn new(directory: &Path, genesis: &Genesis) -> Outcome<Self> {
+    ///
+    /// From protocol 2 on, the module sections are read from `genesis_directory`.
+    pub fn new(directory: &Path, genesis: &Genesis, genesis_directory: &Path) -> Outcome<Self> {
         let address = ([127, 0, 0, 1], 0).into();
         let key = directory.join("key");
         let data_dir = directory.join("data");
         let config = RawConfig {
             key,
             data_dir,
+            genesis: genesis_directory.into(),
             ..RawConfig::new("empty".parse()?, address)
         }
         .validate()?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use wmall_archive::StoredBlock;
-use wmall_chain_runtime::Modules;
+use wmall_chain_runtime::{Modules, Sections, launch};
 use wmall_ledger::{Block, Genesis, Key, Writes, execute, read_batch, split_batch};
 
 use super::Outcome;
@@ -16,6 +16,7 @@ use crate::signatures::check_each;
 /// With `checks`, all signatures are verified first, as a validator does for a batch from a peer.
 pub fn execute_blocks(
     genesis: &Genesis,
+    sections: &Sections,
     blocks: &[StoredBlock],
     checks: bool,
 ) -> Outcome<(u64, Duration)> {
@@ -29,7 +30,7 @@ pub fn execute_blocks(
             };
         }
     };
-    let writes = genesis.writes(&state)?;
+    let writes = launch(genesis, sections, &state)?;
     apply(&mut state, writes);
 
     let started = Instant::now();
