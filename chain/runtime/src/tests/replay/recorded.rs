@@ -146,6 +146,8 @@ fn add_fields(path: &str, value: &Value, cases: &mut BTreeSet<Case>) {
 #[derive(Default)]
 struct Observed(RefCell<BTreeSet<Case>>);
 
+// A method that is not forwarded would replay with the trait's default.
+#[deny(clippy::missing_trait_methods)]
 impl Runtime for Observed {
     fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
         let result = Modules.run_due(act, context);
@@ -165,6 +167,14 @@ impl Runtime for Observed {
 
     fn serve(&self, caller: u16, request: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
         Modules.serve(caller, request, context)
+    }
+
+    fn knows(&self, body: &Body, protocol: u16) -> bool {
+        Modules.knows(body, protocol)
+    }
+
+    fn declared_work(&self, body: &Body) -> u64 {
+        Modules.declared_work(body)
     }
 
     fn is_duty(&self, unsigned: &Unsigned) -> bool {
