@@ -427,10 +427,10 @@ fn an_hour_of_a_transaction_a_second_is_one_segment() {
         if open.blocks == 0 {
             open.since = Time(second * 1000);
         }
-        open.bytes = open.bytes + 600;
-        open.blocks = open.blocks + 1;
+        open.bytes += 600;
+        open.blocks += 1;
         if second % 10 == 9 && open.is_full(&rule, Time(second * 1000)) {
-            sealed = sealed + 1;
+            sealed += 1;
             open.blocks = 0;
             open.bytes = 0;
         }

@@ -151,14 +151,14 @@ pub fn verify_inclusion(
         if at & 1 == 1 || at == last {
             own = inner(beside, &own);
             while at & 1 == 0 && at != 0 {
-                at = at >> 1;
-                last = last >> 1;
+                at >>= 1;
+                last >>= 1;
             }
         } else {
             own = inner(&own, beside);
         }
-        at = at >> 1;
-        last = last >> 1;
+        at >>= 1;
+        last >>= 1;
     }
 
     last == 0 && own == *root
@@ -210,8 +210,8 @@ pub fn verify_consistency(
     let mut at = first.saturating_sub(1);
     let mut last = second.saturating_sub(1);
     let shift = at.trailing_ones();
-    at = at >> shift;
-    last = last >> shift;
+    at >>= shift;
+    last >>= shift;
 
     // If `first` is a power of two, the older tree is a complete subtree, and its root starts the path.
     let mut path = first
@@ -233,14 +233,14 @@ pub fn verify_consistency(
             old = inner(beside, &old);
             new = inner(beside, &new);
             while at & 1 == 0 && at != 0 {
-                at = at >> 1;
-                last = last >> 1;
+                at >>= 1;
+                last >>= 1;
             }
         } else {
             new = inner(&new, beside);
         }
-        at = at >> 1;
-        last = last >> 1;
+        at >>= 1;
+        last >>= 1;
     }
 
     last == 0 && old == *first_root && new == *second_root

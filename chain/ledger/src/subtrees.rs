@@ -39,7 +39,7 @@ pub fn grow(
     while index & 1 == 1 {
         let left = subtrees.subtree((level, index & !1))?;
         level = level.saturating_add(1);
-        index = index >> 1;
+        index >>= 1;
         root = inner(&left, &root);
         full.push(((level, index), root));
     }
@@ -66,7 +66,7 @@ impl TreeBuilder {
             && let Some(left) = self.peaks.pop()
         {
             level = level.saturating_add(1);
-            index = index >> 1;
+            index >>= 1;
             root = inner(&left, &root);
             full((level, index), root);
         }

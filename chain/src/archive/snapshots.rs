@@ -201,7 +201,7 @@ async fn wait_for_turn(
         while let Some(next) = files.get(there)
             && buckets.find(next).await?.is_some()
         {
-            there = there + 1;
+            there += 1;
             since = Instant::now();
         }
 

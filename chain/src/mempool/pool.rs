@@ -149,11 +149,11 @@ impl Pool {
     /// Inserts an entry into its lane and updates the totals. Replaces any entry with the same
     /// nonce.
     fn enter(&mut self, lane: Lane, entry: Entry) {
-        self.count = self.count + 1;
-        self.bytes = self.bytes + entry.bytes;
+        self.count += 1;
+        self.bytes += entry.bytes;
         let (count, bytes) = self.sources.entry(entry.source.clone()).or_default();
-        *count = *count + 1;
-        *bytes = *bytes + entry.bytes;
+        *count += 1;
+        *bytes += entry.bytes;
 
         let nonce = entry.transaction.unsigned.nonce;
         let waiting = self.lanes.entry(lane).or_default();
@@ -164,11 +164,11 @@ impl Pool {
 
     /// Updates the totals after an entry was removed from its lane.
     fn left(&mut self, entry: &Entry) {
-        self.count = self.count - 1;
-        self.bytes = self.bytes - entry.bytes;
+        self.count -= 1;
+        self.bytes -= entry.bytes;
         if let Some((count, bytes)) = self.sources.get_mut(&entry.source) {
-            *count = *count - 1;
-            *bytes = *bytes - entry.bytes;
+            *count -= 1;
+            *bytes -= entry.bytes;
             if *count == 0 {
                 self.sources.remove(&entry.source);
             }

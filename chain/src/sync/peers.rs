@@ -38,8 +38,8 @@ struct Pace {
 
 impl Pace {
     fn add(&mut self, waited: Duration, bytes: u64) {
-        self.waited = self.waited + waited;
-        self.bytes = self.bytes + bytes;
+        self.waited += waited;
+        self.bytes += bytes;
     }
 
     fn is_slow(&self) -> bool {

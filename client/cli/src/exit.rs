@@ -22,13 +22,14 @@ use serde_json::json;
 use wmall_chain_api::Hex;
 use wmall_client::{ChainError, ClientError, InvalidDraft, PlanError, SendError};
 use wmall_devnet::DevnetError;
-use wmall_mail::MailError;
+use wmall_mail::{MailCode, MailError};
 use wmall_metadata_node::{InitError, RecoverError, RunError, SurvivorError};
 use wmall_proto::marks::Mark;
 use wmall_proto::release::MIGRATE_HINT;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::{ConfigError, FolderError};
 use wmall_traces::RequestTag;
+use wmall_transfer::{TransferCode, TransferError, with_causes};
 use wmall_transport::JoinError;
 
 use crate::format::Format;
@@ -87,7 +88,7 @@ impl Failure {
 
     /// Creates an error for a failure on this machine, such as an unreadable file.
     pub(crate) fn local(what: impl Display, why: &dyn std::error::Error) -> Self {
-        Self::new("local", format!("{what}: {}", chain(why)), FAILED)
+        Self::new("local", format!("{what}: {}", with_causes(why)), FAILED)
     }
 
     /// Creates an error for a failed write to stdout.
@@ -109,7 +110,7 @@ impl Failure {
     pub(crate) fn bad_config(file: &Path, why: &dyn std::error::Error) -> Self {
         Self::new(
             "bad_config",
-            format!("{}: {}", file.display(), chain(why)),
+            format!("{}: {}", file.display(), with_causes(why)),
             BAD_CONFIG,
         )
     }
@@ -192,7 +193,11 @@ impl Failure {
 
     /// Creates an error for a node that failed to initialise or stopped running.
     pub(crate) fn role(role: &str, why: &dyn std::error::Error) -> Self {
-        Self::new("node_stopped", format!("{role}: {}", chain(why)), FAILED)
+        Self::new(
+            "node_stopped",
+            format!("{role}: {}", with_causes(why)),
+            FAILED,
+        )
     }
 
     /// Converts an error from initialising a metadata node's data directory.
@@ -244,13 +249,17 @@ impl Failure {
         }
     }
 
-    pub(crate) fn code(&self) -> &str {
-        &self.code
+    /// Converts a failure to print into the error that stops a transfer.
+    pub(crate) fn into_output_error(self) -> TransferError {
+        let code = match self.exit {
+            STDOUT_CLOSED => TransferCode::OutputClosed,
+            _ => TransferCode::Local,
+        };
+        TransferError::new(code, self.reason)
     }
 
-    /// Returns the hint, which may be empty.
-    pub(crate) fn advice(&self) -> &str {
-        &self.hint
+    pub(crate) fn code(&self) -> &str {
+        &self.code
     }
 
     /// Returns the reason, without the code or the hint.
@@ -296,41 +305,29 @@ impl Failure {
     }
 }
 
-/// Formats an error and its causes on one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let next = error.to_string();
-        // Transparent errors repeat their cause.
-        if !text.ends_with(&next) {
-            text = format!("{text}: {next}");
-        }
-        cause = error.source();
-    }
-    text
-}
-
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        let code = error.code();
-        let reason = match &error {
-            ClientError::Cluster(error) => error.reason.clone(),
-            other => chain(other),
-        };
-        let exit = match code {
-            ErrorCode::Unreachable | ErrorCode::NoQuorum => UNREACHABLE,
-            ErrorCode::Denied => DENIED,
-            ErrorCode::Unsafe => UNSAFE,
+        TransferError::from(error).into()
+    }
+}
+
+impl From<TransferError> for Failure {
+    fn from(error: TransferError) -> Self {
+        let exit = match error.code {
+            TransferCode::Store(ErrorCode::Unreachable | ErrorCode::NoQuorum) => UNREACHABLE,
+            TransferCode::Store(ErrorCode::Denied) => DENIED,
+            TransferCode::Store(ErrorCode::Unsafe) => UNSAFE,
+            TransferCode::Usage => USAGE,
+            TransferCode::OutputClosed => STDOUT_CLOSED,
             _ => FAILED,
         };
-        Self::new(code.as_str(), reason, exit).hint(error.hint())
+        Self::new(error.code.as_str(), error.reason, exit).hint(error.hint)
     }
 }
 
 impl From<ChainError> for Failure {
     fn from(error: ChainError) -> Self {
-        let why = chain(&error);
+        let why = with_causes(&error);
         match error {
             ChainError::NotProven(why) if error.is_unconfirmed() => Self::new(
                 "unconfirmed",
@@ -411,10 +408,10 @@ impl From<PlanError> for Failure {
 
 impl From<MailError> for Failure {
     fn from(error: MailError) -> Self {
-        let exit = match error.code.as_str() {
+        let exit = match error.kind() {
             _ if error.is_temporary() => UNREACHABLE,
-            "denied" => DENIED,
-            "bad_config" => BAD_CONFIG,
+            Some(MailCode::Denied) => DENIED,
+            Some(MailCode::BadConfig) => BAD_CONFIG,
             _ => FAILED,
         };
         let [code, reason, hint] =
@@ -460,14 +457,14 @@ impl From<JoinError> for Failure {
             JoinError::OtherRole { .. } | JoinError::OtherName(_) => Self::usage(error),
             JoinError::HasIdentity(_) => Self::new("already_exists", error.to_string(), FAILED)
                 .hint("if the identity in that directory is no longer needed, remove the directory first"),
-            other => Self::new("local", chain(&other), FAILED),
+            other => Self::new("local", with_causes(&other), FAILED),
         }
     }
 }
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::new("bad_config", chain(&error), BAD_CONFIG).hint(
+        Self::new("bad_config", with_causes(&error), BAD_CONFIG).hint(
             "check the file that --config or WMALL_CONFIG names; docs/configuration.md lists its settings",
         )
     }
@@ -477,14 +474,14 @@ impl From<DevnetError> for Failure {
     fn from(error: DevnetError) -> Self {
         match error {
             DevnetError::Client(error) => error.into(),
-            other => Self::new("devnet", chain(&other), FAILED),
+            other => Self::new("devnet", with_causes(&other), FAILED),
         }
     }
 }
 
 impl From<SurvivorError> for Failure {
     fn from(error: SurvivorError) -> Self {
-        let why = chain(&error);
+        let why = with_causes(&error);
         match error {
             SurvivorError::Folder(FolderError::Locked(_)) => Self::refused(why).hint(
                 "stop the metadata node first; to snapshot a running node, use `save --local --from \
@@ -505,7 +502,7 @@ impl From<SurvivorError> for Failure {
 
 impl From<RecoverError> for Failure {
     fn from(error: RecoverError) -> Self {
-        let why = chain(&error);
+        let why = with_causes(&error);
         match error {
             RecoverError::Survivor(error) => error.into(),
             RecoverError::NotAMember { .. } => Self::refused(why).hint(

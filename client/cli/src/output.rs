@@ -116,15 +116,18 @@ impl Listing {
     }
 
     /// Prints all pages of a list that is ordered by id. `fetch` returns the items from an id on.
-    pub(crate) async fn by_id<T: Serialize + JsonSchema>(
+    pub(crate) async fn by_id<T: Serialize + JsonSchema, Id: TryFrom<u64>>(
         mut self,
-        fetch: impl AsyncFn(u64) -> Result<Vec<T>, Failure>,
+        fetch: impl AsyncFn(Id) -> Result<Vec<T>, Failure>,
         id: impl Fn(&T) -> u64,
         row: impl Fn(&T) -> Vec<String>,
     ) -> Result<(), Failure> {
         let mut from = 0;
         loop {
-            let page = fetch(from).await?;
+            let Ok(first_id) = Id::try_from(from) else {
+                return self.end();
+            };
+            let page = fetch(first_id).await?;
             self.page(&page, &row)?;
             match page.last().and_then(|last| id(last).checked_add(1)) {
                 Some(next) if next > from => from = next,

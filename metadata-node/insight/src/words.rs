@@ -14,8 +14,8 @@ pub fn bytes(bytes: u64) -> String {
     let mut value = bytes as f64;
     let mut unit = 0;
     while value >= 1024.0 && unit + 1 < UNITS.len() {
-        value = value / 1024.0;
-        unit = unit + 1;
+        value /= 1024.0;
+        unit += 1;
     }
 
     if unit == 0 {

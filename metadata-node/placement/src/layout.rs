@@ -156,15 +156,15 @@ fn compare(before: &Snapshot, after: &Snapshot, stuck: u64) -> LayoutPreview {
             let bytes = if moves { old.slot_bytes } else { 0 };
 
             let leaves = preview.disks.entry(from.disk).or_default();
-            leaves.slots = leaves.slots + 1;
-            leaves.bytes_out = leaves.bytes_out + bytes;
+            leaves.slots += 1;
+            leaves.bytes_out += bytes;
 
             let comes = preview.disks.entry(to.disk).or_default();
-            comes.draft_slots = comes.draft_slots + 1;
-            comes.bytes_in = comes.bytes_in + bytes;
+            comes.draft_slots += 1;
+            comes.bytes_in += bytes;
 
-            preview.slots = preview.slots + u64::from(moves);
-            preview.bytes = preview.bytes + bytes;
+            preview.slots += u64::from(moves);
+            preview.bytes += bytes;
         }
     }
 

@@ -156,16 +156,16 @@ impl Auditor {
                     .contents
                     .entry(bucket.ok_or_else(bad)?.to_string())
                     .or_default();
-                content.objects = content.objects + 1;
-                content.bytes = content.bytes + object.size;
+                content.objects += 1;
+                content.bytes += object.size;
                 self.references.names.count(object.file);
             }
             Some(b'x') => {
                 let (bucket, ..) = keys::parse_trash(key).ok_or_else(bad)?;
                 let trash: TrashRecord = decode(value)?;
                 let content = self.contents.entry(bucket.to_string()).or_default();
-                content.trash = content.trash + 1;
-                content.trash_bytes = content.trash_bytes + trash.object.size;
+                content.trash += 1;
+                content.trash_bytes += trash.object.size;
                 self.references.names.count(trash.object.file);
             }
             Some(b'C') => {

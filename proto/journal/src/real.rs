@@ -275,8 +275,8 @@ fn cut(parts: &[Bytes], mut skip: usize, mut count: usize) -> Vec<Bytes> {
     for part in parts {
         let from = skip.min(part.len());
         let to = (from + count).min(part.len());
-        skip = skip - from;
-        count = count - (to - from);
+        skip -= from;
+        count -= to - from;
         if to > from {
             taken.push(part.slice(from..to));
         }

@@ -65,8 +65,8 @@ pub fn verify_slice(digest: &[u8; 32], length: u32, leaf: u32, proof: &SliceProo
         if goes_left {
             length = left;
         } else {
-            length = length - left;
-            offset = offset + left;
+            length -= left;
+            offset += left;
         }
     }
 

@@ -32,7 +32,7 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
     for release in heard(status).filter_map(|(_, release, _)| release) {
         *releases.entry(&release.version).or_default() += 1;
         known = known.min(release.newest_level);
-        processes = processes + 1;
+        processes += 1;
     }
 
     if releases.len() > 1 {

@@ -20,8 +20,8 @@ pub struct Rate {
 struct Bucket {
     left: u64,
     at: Duration,
-/// The rate of the latest call. Principals of different roles have different rates.
-rate: Rate,
+    /// The rate of the latest call. Principals of different roles have different rates.
+    rate: Rate,
 }
 
 impl Rate {
@@ -75,7 +75,8 @@ impl<K: Ord + Clone> Rates<K> {
 
         let new = Bucket {
             left: rate.full(),
-            at: now, rate,
+            at: now,
+            rate,
         };
         let bucket = self.buckets.entry(who.clone()).or_insert(new);
         let left = rate.refilled(*bucket, now);
@@ -85,7 +86,9 @@ impl<K: Ord + Clone> Rates<K> {
             bucket.at + Duration::from_millis(now.saturating_sub(bucket.at).as_millis() as u64);
         let taken = left >= 1000;
         *bucket = Bucket {
-            left: if taken { left - 1000 } else { left }, at, rate,
+            left: if taken { left - 1000 } else { left },
+            at,
+            rate,
         };
         taken
     }
@@ -152,15 +155,20 @@ mod tests {
         );
     }
 
-#[test]
-fn pruning_keeps_a_drained_bucket_of_a_higher_rate() {
-let higher = Rate { a_second: 10, burst: 8 };
-let mut rates = Rates::new();
-assert!(rates.take_at(&0, higher, Duration::ZERO));
+    #[test]
+    fn pruning_keeps_a_drained_bucket_of_a_higher_rate() {
+        let higher = Rate {
+            a_second: 10,
+            burst: 8,
+        };
+        let mut rates = Rates::new();
+        assert!(rates.take_at(&0, higher, Duration::ZERO));
 
-for other in 1..PRUNE_THRESHOLD + 2 { rates.take_at(&other, RATE, Duration::ZERO); }
+        for other in 1..PRUNE_THRESHOLD + 2 {
+            rates.take_at(&other, RATE, Duration::ZERO);
+        }
 
-let left = (0..9).filter(|_| rates.take_at(&0, higher, Duration::ZERO));
-assert_eq!(left.count(), 7);
-}
+        let left = (0..9).filter(|_| rates.take_at(&0, higher, Duration::ZERO));
+        assert_eq!(left.count(), 7);
+    }
 }

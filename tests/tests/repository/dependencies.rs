@@ -263,6 +263,16 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("wmall-devnet", &["*"]),
+    (
+        "wmall-transfer",
+        &[
+            "wmall-client",
+            "wmall-manifest",
+            "wmall-proto",
+            "wmall-runtime",
+            "wmall-tasks",
+        ],
+    ),
     ("wmall-cli", &["*"]),
     ("wmall-tests", &["*"]),
     ("wmall-fuzz", &["*"]),

@@ -236,8 +236,8 @@ fn span(key: &Key, bits: usize) -> RangeInclusive<Key> {
         let free = 255u8
             .checked_shr(bits.saturating_sub(at.saturating_mul(8)) as u32)
             .unwrap_or(0);
-        *first = *first & !free;
-        *last = *last | free;
+        *first &= !free;
+        *last |= free;
     }
     first..=last
 }

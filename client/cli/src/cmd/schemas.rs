@@ -31,7 +31,7 @@ use super::chain::{
 use super::cluster::{capacity, identity, topology, upgrade};
 use super::loyalty::{customers, exchange, program, statement, till};
 use super::nodes::doctor;
-use super::objects::{inspect, tree};
+use super::objects::inspect;
 use crate::exit::Failure;
 
 /// Collects the output schemas of the commands, and the definitions that they share.
@@ -150,15 +150,15 @@ fn of_store(all: &mut Outputs) {
     all.add::<PutSummary>(&["put"]);
     all.add::<super::objects::seal::Reader>(&["seal key"]);
     all.add::<super::objects::seal::Sealing>(&["seal show", "seal accept"]);
-    all.add::<tree::reencrypt::Reencrypted>(&["seal reencrypt"]);
+    all.add::<wmall_transfer::tree::Reencrypted>(&["seal reencrypt"]);
     all.add::<VerifyReport>(&["verify"]);
     all.add::<Vec<ObjectEntry>>(&["ls"]);
     all.add::<Vec<TrashEntry>>(&["ls"]);
     all.add::<Vec<ListEntry>>(&["ls"]);
     all.add::<Vec<wmall_proto::versions::VersionEntry>>(&["ls"]);
     all.add::<Vec<wmall_proto::sharing::Right>>(&["bucket rights ls"]);
-    all.add::<tree::TransferSummary>(&["put", "get", "rm", "sync", "undelete"]);
-    all.add::<Vec<tree::PlannedChange>>(&["rm", "sync", "undelete"]);
+    all.add::<wmall_transfer::tree::TransferSummary>(&["put", "get", "rm", "sync", "undelete"]);
+    all.add::<Vec<wmall_transfer::tree::PlannedChange>>(&["rm", "sync", "undelete"]);
     all.add::<Vec<Pool>>(&["pool ls"]);
     all.add::<Vec<super::objects::buckets::ShownBucket>>(&["bucket ls", "bucket show"]);
     all.add::<GradeCounts>(&["bucket grades"]);
@@ -212,7 +212,7 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Vec<User>>(&["user ls"]);
     all.add::<super::cluster::grants::GrantStatus>(&["user grants"]);
     all.add::<Vec<AuditRecord>>(&["audit"]);
-    all.add::<super::migrate::Report>(&["migrate"]);
+    all.add::<wmall_transfer::migrate::MigrationSummary>(&["migrate"]);
     all.add::<upgrade::Releases>(&["upgrade status"]);
     all.add::<Vec<upgrade::Check>>(&["upgrade preflight"]);
     all.add::<Vec<MemberStatus>>(&["meta member ls"]);

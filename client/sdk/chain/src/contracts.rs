@@ -1,11 +1,11 @@
 //! Reads contracts, and tries their calls. The planner sends them.
 
-use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::contracts::{
     Act, CONTRACTS, Call, Contract, MAX_LIMIT, SLOTS, Trial, slot_position,
 };
 use wmall_chain_runtime::gov::{POLLS, Poll};
+use wmall_chain_runtime::queries;
 use wmall_client_light::ChainError;
 use wmall_ledger::{AccountId, Body, Position};
 
@@ -49,9 +49,13 @@ impl ChainClient {
         call: &Call,
         caller: Option<AccountId>,
     ) -> Result<Trial, PlanError> {
-        let query = json!({ "try": { "call": call, "caller": caller, "at_ms": now_ms() } });
+        let query = queries::TryCall {
+            call: call.clone(),
+            caller,
+            at_ms: now_ms(),
+        };
         match self
-            .query_from(self.newest_final().await.unwrap_or(0), "contracts", query)
+            .run_query_from(self.newest_final().await.unwrap_or(0), query)
             .await?
         {
             Trial {

@@ -1,9 +1,9 @@
 //! Reads WMALL's supply and income, rewards, the market and the association.
 
-use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::gov::{Association, PROPOSALS, Proposal, VotingPower};
 use wmall_chain_runtime::market::{Book, Order, Side, TreasuryQuote};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::rewards::{Earnings, NodeReward};
 use wmall_chain_runtime::{equity, rewards};
 use wmall_client_light::ChainError;
@@ -18,7 +18,7 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the council has not created WMALL.
     pub async fn equity(&self) -> Result<equity::Overview, ChainError> {
-        let overview: Option<_> = self.query_as("equity", json!("overview")).await?;
+        let overview: Option<_> = self.run_query(queries::EquityOverview {}).await?;
         overview.ok_or_else(|| {
             ChainError::NotFound(
                 "the council has not created WMALL yet (`wmall equity create`)".into(),
@@ -32,8 +32,11 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn dividends(&self, account: &AccountId) -> Result<u64, ChainError> {
-        let query = json!({ "dividends": { "account": account, "at_ms": now_ms() } });
-        let units: String = self.query_as("equity", query).await?;
+        let query = queries::Dividends {
+            account: *account,
+            at_ms: now_ms(),
+        };
+        let units: String = self.run_query(query).await?;
         units
             .parse()
             .map_err(|_| ChainError::NotProven("the dividends are not a number".into()))
@@ -59,7 +62,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn rewards(&self) -> Result<rewards::Overview, ChainError> {
-        self.query_as("rewards", json!("overview")).await
+        self.run_query(queries::RewardsOverview {}).await
     }
 
     /// Returns an account's rewards for trade and storage, unverified.
@@ -68,7 +71,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn earnings(&self, account: &AccountId) -> Result<Earnings, ChainError> {
-        self.query_as("rewards", json!({ "earnings": account }))
+        self.run_query(queries::Earnings { account: *account })
             .await
     }
 
@@ -78,8 +81,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn node_rewards(&self, period: u32) -> Result<Vec<NodeReward>, ChainError> {
-        self.query_as("rewards", json!({ "nodes": { "period": period } }))
-            .await
+        self.run_query(queries::NodeRewards { period }).await
     }
 
     /// Returns the order book and the recent auctions of WMALL or a merchant's points, unverified.
@@ -88,7 +90,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn book(&self, asset: AssetId) -> Result<Book, ChainError> {
-        self.query_as("market", json!({ "book": asset })).await
+        self.run_query(queries::OrderBook { asset }).await
     }
 
     /// Returns an account's open orders, unverified.
@@ -97,7 +99,8 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn orders(&self, account: &AccountId) -> Result<Vec<Order>, ChainError> {
-        self.query_as("market", json!({ "orders": account })).await
+        self.run_query(queries::MarketOrders { account: *account })
+            .await
     }
 
     /// Returns the price at which a holder can buy WMALL from the treasury now, or sell it, unverified.
@@ -106,10 +109,10 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn treasury_quote(&self, side: Side) -> Result<TreasuryQuote, ChainError> {
-        self.query_as(
-            "market",
-            json!({ "treasury": { "side": side, "at_ms": now_ms() } }),
-        )
+        self.run_query(queries::TreasuryQuote {
+            side,
+            at_ms: now_ms(),
+        })
         .await
     }
 
@@ -119,7 +122,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn association(&self) -> Result<Association, ChainError> {
-        self.query_as("gov", json!("association")).await
+        self.run_query(queries::Association {}).await
     }
 
     /// Returns a member's locked WMALL and its voting weight, unverified.
@@ -128,7 +131,8 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn voting_power(&self, member: &AccountId) -> Result<VotingPower, ChainError> {
-        self.query_as("gov", json!({ "power": member })).await
+        self.run_query(queries::VotingPower { member: *member })
+            .await
     }
 
     /// Returns up to 25 proposals, starting at an id, unverified.
@@ -137,8 +141,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn proposals(&self, from: u64) -> Result<Vec<Proposal>, ChainError> {
-        self.query_as("gov", json!({ "proposals": { "from": from } }))
-            .await
+        self.run_query(queries::Proposals { from }).await
     }
 
     /// Returns the result code of a proposal that passed but was not executed. Before protocol 4 there is none.

@@ -299,7 +299,7 @@ async fn is_absent(
             if ids.contains(&Digest(id.0)) {
                 return Ok(false);
             }
-            height = height - 1;
+            height -= 1;
             hash = header.parent;
         }
     }

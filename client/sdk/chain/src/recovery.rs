@@ -1,7 +1,7 @@
 //! Accounts' keys, guardians and allowances.
 
-use serde_json::json;
 use wmall_chain_api::{AddressSecret, KeyFile};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::recovery::{Act, Protection, Signers};
 use wmall_client_light::ChainError;
 use wmall_client_store::ReaderKey;
@@ -26,7 +26,7 @@ impl ChainClient {
     ///
     /// Fails if no validator responds, or the token may not see this.
     pub async fn protection(&self, account: &AccountId) -> Result<Protection, ChainError> {
-        self.query_as("recovery", json!({ "protection": account }))
+        self.run_query(queries::Protection { account: *account })
             .await
     }
 
@@ -37,8 +37,11 @@ impl ChainClient {
         account: &AccountId,
         guardian: Option<AccountId>,
     ) -> Result<Option<Protection>, ChainError> {
-        let query = json!({ "guarded": { "account": account, "guardian": guardian } });
-        Ok(self.query_if_known("recovery", query).await?.flatten())
+        let query = queries::GuardedProtection {
+            account: *account,
+            guardian,
+        };
+        Ok(self.query_if_known(query).await?.flatten())
     }
 
     /// Returns what is left of an account's allowance, or `None` if it needs none. The result has no proof.
@@ -47,7 +50,7 @@ impl ChainClient {
     ///
     /// Fails if no validator responds, or the token may not see this.
     pub async fn allowance(&self, account: &AccountId) -> Result<Option<u64>, ChainError> {
-        self.query_as("members", json!({ "allowance": account }))
+        self.run_query(queries::Allowance { account: *account })
             .await
     }
 
@@ -55,8 +58,7 @@ impl ChainClient {
     pub(crate) async fn signers(&self, account: &AccountId) -> Result<Option<Signers>, ChainError> {
         match self.entry(self.nearest().await?, account, None).await {
             Err(ChainError::Refused(_)) => {
-                self.query_as("recovery", json!({ "signers": account }))
-                    .await
+                self.run_query(queries::Signers { account: *account }).await
             }
             proven => Ok(proven?
                 .0

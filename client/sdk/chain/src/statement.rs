@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use wmall_chain_api::{ChainApiClient, EntryView, PlaceView, Subject};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{Change, Served, Statement};
 use wmall_client_light::{ChainError, failed};
@@ -78,8 +79,11 @@ impl ChainClient {
         &self,
         account: &AccountId,
     ) -> Result<wmall_chain_runtime::OpenPositions, ChainError> {
-        let query = serde_json::json!({ "positions": { "account": account, "at_ms": wmall_base::clock::now_ms() } });
-        let found = self.query_if_known("members", query).await?;
+        let query = queries::Positions {
+            account: *account,
+            at_ms: wmall_base::clock::now_ms(),
+        };
+        let found = self.query_if_known(query).await?;
         found.ok_or_else(|| {
             ChainError::NotFound(
                 "the validator cannot list positions; it needs release 0.4.0".into(),

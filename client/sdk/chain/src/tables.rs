@@ -8,6 +8,7 @@ use serde_json::Value;
 use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView, is_unknown_query};
 use wmall_chain_runtime::issuers::AssetInfo;
 use wmall_chain_runtime::payments::{REFERENCES, Referenced};
+use wmall_chain_runtime::queries::TypedQuery;
 use wmall_client_light::{ChainError, Connection, QUICK_CALL_TIMEOUT, failed};
 use wmall_ledger::{
     ASSET_TERMS, AccountId, AssetId, CertifiedCheckpoint, HOLDS, HoldTerms, Key, KeyProof,
@@ -234,17 +235,35 @@ impl ChainClient {
         query_at(&self.nearest().await?, module, query).await
     }
 
-    /// Like [`Self::query_as`], but returns `None` if the validator runs a release without this query.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::query_as`].
-    pub async fn query_if_known<T: DeserializeOwned>(
+    /// Like [`Self::query_as`], for a typed query. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn run_query<Q: TypedQuery>(&self, query: Q) -> Result<Q::Response, ChainError> {
+        self.query_as(Q::MODULE, query.into_json()).await
+    }
+
+    /// Like [`Self::query_from`], for a typed query. Internal and unstable.
+    #[doc(hidden)]
+    pub async fn run_query_from<Q: TypedQuery>(
         &self,
-        module: &str,
-        query: Value,
-    ) -> Result<Option<T>, ChainError> {
-        match self.nearest().await?.query(module.into(), query).await {
+        height: u64,
+        query: Q,
+    ) -> Result<Q::Response, ChainError> {
+        self.query_from(height, Q::MODULE, query.into_json()).await
+    }
+
+    /// Like [`Self::run_query`], but returns `None` if the validator's release lacks the query.
+    /// Internal and unstable.
+    #[doc(hidden)]
+    pub async fn query_if_known<Q: TypedQuery>(
+        &self,
+        query: Q,
+    ) -> Result<Option<Q::Response>, ChainError> {
+        match self
+            .nearest()
+            .await?
+            .query(Q::MODULE.into(), query.into_json())
+            .await
+        {
             Err(why) if is_unknown_query(&why) => Ok(None),
             response => parse_response(response).map(Some),
         }
@@ -278,15 +297,14 @@ impl ChainClient {
     }
 
     /// Reads a table entry with a proof, or with a query if the token may not have the proof.
-    pub(crate) async fn entry_or_query<K: TableKey, V: Encode + Decode<()> + DeserializeOwned>(
+    pub(crate) async fn entry_or_query<K: TableKey, V: Encode + Decode<()>>(
         &self,
         table: &Table<K, V>,
         key: &K,
-        module: &str,
-        query: Value,
+        query: impl TypedQuery<Response: Into<Option<V>>>,
     ) -> Result<Option<V>, ChainError> {
         match self.table_entry(table, key).await {
-            Err(ChainError::Refused(_)) => self.query_as(module, query).await,
+            Err(ChainError::Refused(_)) => self.run_query(query).await.map(Into::into),
             proven => proven,
         }
     }

@@ -219,28 +219,28 @@ fn each_condition_of_a_validator_has_a_finding() {
         (found(|s| s.followers_open = true), "FOLLOWERS_OPEN"),
         (
             found(|s| {
-                s.height = s.height + 1;
+                s.height += 1;
                 s.underbacked_assets = vec![2];
             }),
             "POINT_UNDERBACKED",
         ),
         (
             found(|s| {
-                s.height = s.height + 1;
+                s.height += 1;
                 s.overdue_merchants = vec!["Tea".into()];
             }),
             "DEPOSIT_OVERDUE",
         ),
         (
             found(|s| {
-                s.height = s.height + 1;
+                s.height += 1;
                 s.seated_offenders = vec![s.key];
             }),
             "OFFENDER_SEATED",
         ),
         (
             found(|s| {
-                s.height = s.height + 1;
+                s.height += 1;
                 s.storage_unattested = true;
             }),
             "STORAGE_UNATTESTED",

@@ -1,9 +1,9 @@
 //! A payment gateway for a stablecoin. It mints POINT for finalized deposits. For a withdrawal it burns first, which
 //! puts the payout into the ledger's queue, and then pays until a finalized block has the payment.
 
-use serde_json::json;
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::evm::{Vault, payee_in};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve::{
     Act, GATEWAYS, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position,
 };
@@ -29,6 +29,14 @@ pub(crate) struct Gateway<'a> {
     vault: Vault,
     contract: VaultContract<'a>,
     finalized: Block,
+}
+
+/// What the gateway does with an open withdrawal.
+enum PayoutDecision {
+    /// Burn the POINT, and then send this call to the vault.
+    Pay { calldata: Vec<u8> },
+    /// Return the POINT to its holder, because the address or the amount cannot be paid.
+    Decline,
 }
 
 /// Whether an error concerns one payment, and not the node or the key.
@@ -214,8 +222,11 @@ impl<'a> Gateway<'a> {
             let from = all.last().map_or(0, |last| last.id.saturating_add(1));
             let page: Vec<Withdrawal> = find(
                 self.chain,
-                "reserve",
-                json!({ "withdrawals": { "gateway": self.vault.gateway, "from": from } }),
+                queries::Withdrawals {
+                    gateway: self.vault.gateway,
+                    from,
+                    holder: None,
+                },
             )
             .await?;
             if page.is_empty() {
@@ -227,10 +238,8 @@ impl<'a> Gateway<'a> {
     }
 
     async fn take_withdrawals(&self, owed: u64, problems: &mut Problems) -> Result<()> {
-        let frozen: Option<Vec<wmall_ledger::AccountId>> = self
-            .chain
-            .query_if_known("members", json!("frozen"))
-            .await?;
+        let frozen: Option<Vec<wmall_ledger::AccountId>> =
+            self.chain.query_if_known(queries::FrozenMembers {}).await?;
         let mut open = self.open_withdrawals().await?;
         // The ledger would reject their payment, which must not hold up the others.
         open.retain(|listed| {
@@ -247,21 +256,22 @@ impl<'a> Gateway<'a> {
                 continue;
             };
             let id = withdrawal.id;
-            match problems.note(
-                format!("withdrawal {id} waits"),
-                self.plan(&withdrawal, owed).await,
-            ) {
-                None => {}
-                Some(None) => {
+            let decision = self.decide_payout(&withdrawal, owed).await;
+            let Some(decision) = problems.note(format!("withdrawal {id} waits"), decision) else {
+                continue;
+            };
+
+            match decision {
+                PayoutDecision::Decline => {
                     tracing::info!(
                         withdrawal = id,
                         "declining a withdrawal: its address or amount cannot be paid"
                     );
                     submit(self.chain, self.key, Act::Decline { withdrawal: id }.body()).await?;
                 }
-                Some(Some(call)) => {
+                PayoutDecision::Pay { calldata } => {
                     submit(self.chain, self.key, Act::Pay { withdrawal: id }.body()).await?;
-                    self.pay(id, call).await?;
+                    self.pay(id, calldata).await?;
                     paid += 1;
                 }
             }
@@ -272,8 +282,8 @@ impl<'a> Gateway<'a> {
         Ok(())
     }
 
-    /// Returns the call that pays a withdrawal, or `None` to decline it. Nothing is burnt unless the call would succeed now.
-    async fn plan(
+    /// Decides to pay only if the call would succeed now. An error postpones the withdrawal.
+    async fn decide_payout(
         &self,
         Withdrawal {
             holder,
@@ -282,10 +292,10 @@ impl<'a> Gateway<'a> {
             ..
         }: &Withdrawal,
         owed: u64,
-    ) -> Result<Option<Vec<u8>>> {
+    ) -> Result<PayoutDecision> {
         let status = self.contract.status(At::Latest).await?;
         let Some(to) = payee_in(reference).filter(|_| status.check(*units).is_ok()) else {
-            return Ok(None);
+            return Ok(PayoutDecision::Decline);
         };
         let call = pay_call(payout_id(holder, *units, reference), to, *units);
         match self
@@ -297,8 +307,12 @@ impl<'a> Gateway<'a> {
                 Err(invalid("earlier payouts need the vault's coins"))
             }
             // A successor chain can lack the burn of a withdrawal that was paid.
-            Ok(_) | Err(EvmError::Reverted(Revert::AlreadyDone)) => Ok(Some(call)),
-            Err(EvmError::Reverted(Revert::BadRecipient | Revert::Other)) => Ok(None),
+            Ok(_) | Err(EvmError::Reverted(Revert::AlreadyDone)) => {
+                Ok(PayoutDecision::Pay { calldata: call })
+            }
+            Err(EvmError::Reverted(Revert::BadRecipient | Revert::Other)) => {
+                Ok(PayoutDecision::Decline)
+            }
             Err(why) => Err(why),
         }
     }

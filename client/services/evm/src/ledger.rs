@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 use wmall_chain_api::{ChainApiClient, KeyFile, Stage};
 use wmall_chain_runtime::evm::{
     BRIDGE, Bridge, MAX_ATTESTATIONS, Matter, OpenTransfer, Overview, VAULTS, Vault, Vote,
 };
+use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_client::{Acknowledged, ChainClient, ChainError, PlanError, Rejection};
 use wmall_ledger::{AccountId, Body, Position};
 use wmall_runtime::clock::now_ms;
@@ -32,7 +31,7 @@ pub async fn bridge(chain: &ChainClient) -> Result<Bridge> {
 /// Returns the bridge, the vaults and their problems, as one validator reports them.
 pub async fn overview(chain: &ChainClient) -> Result<Overview> {
     Ok(chain
-        .query_as("evm", json!({ "overview": { "at_ms": now_ms() } }))
+        .run_query(queries::EvmOverview { at_ms: now_ms() })
         .await?)
 }
 
@@ -46,11 +45,8 @@ pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault>
 }
 
 /// Runs a query, one time in four at a random validator, so that the nearest one cannot hide work for long.
-pub(crate) async fn find<T: DeserializeOwned>(
-    chain: &ChainClient,
-    module: &str,
-    query: Value,
-) -> Result<T> {
+pub(crate) async fn find<Q: TypedQuery>(chain: &ChainClient, query: Q) -> Result<Q::Response> {
+    let query = query.into_json();
     let [index] = wmall_runtime::random::bytes().map(usize::from);
     let at_random = async {
         let validator = chain
@@ -61,7 +57,7 @@ pub(crate) async fn find<T: DeserializeOwned>(
                 .dial(validator)
                 .await
                 .ok()?
-                .query(module.into(), query.clone())
+                .query(Q::MODULE.into(), query.clone())
                 .await
                 .ok()?,
         )
@@ -69,12 +65,12 @@ pub(crate) async fn find<T: DeserializeOwned>(
     };
     match tokio::time::timeout(Duration::from_secs(3), at_random).await {
         Ok(Some(found)) => Ok(found),
-        _ => Ok(chain.query_as(module, query).await?),
+        _ => Ok(chain.query_as(Q::MODULE, query).await?),
     }
 }
 
 pub(crate) async fn votes(chain: &ChainClient, matter: Matter) -> Result<Vec<Vote>> {
-    find(chain, "evm", json!({ "votes": matter })).await
+    find(chain, queries::EvmVotes { matter }).await
 }
 
 pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransfer>> {
@@ -83,9 +79,7 @@ pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransf
         let from = all
             .last()
             .map_or(0, |last| last.transfer.number.saturating_add(1));
-        all.extend(
-            find::<Vec<OpenTransfer>>(chain, "evm", json!({ "open": { "from": from } })).await?,
-        );
+        all.extend(find(chain, queries::EvmTransfers { from }).await?);
         if all.len() != pages * MAX_ATTESTATIONS {
             break;
         }

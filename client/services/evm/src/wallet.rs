@@ -71,6 +71,16 @@ impl Draft {
     }
 }
 
+/// What has become of the nonce of a transaction that was sent.
+enum NonceUse {
+    /// No block has used the nonce yet.
+    Unused,
+    /// One of the transaction's versions has used it.
+    Mined(Mined),
+    /// The nonce is used, but the node shows none of the versions in a block.
+    UsedByUnknown,
+}
+
 impl Wallet {
     /// The default of `max_fee_gwei`.
     pub const MAX_FEE_GWEI: u64 = 200;
@@ -162,17 +172,17 @@ impl Wallet {
         true
     }
 
-    /// Returns the version of a transaction that has used its nonce, if the nonce is used.
-    async fn outcome(&self, nonce: u64, versions: &[Hex]) -> Result<Option<Option<Mined>>> {
+    /// Finds out whether one of a transaction's `versions`, which differ in their fees, has used `nonce`.
+    async fn nonce_use(&self, nonce: u64, versions: &[Hex]) -> Result<NonceUse> {
         if self.nonce("latest").await? <= nonce {
-            return Ok(None);
+            return Ok(NonceUse::Unused);
         }
         for hash in versions.iter().rev() {
             if let Some(mined) = self.node.mined(*hash).await? {
-                return Ok(Some(Some(mined)));
+                return Ok(NonceUse::Mined(mined));
             }
         }
-        Ok(Some(None))
+        Ok(NonceUse::UsedByUnknown)
     }
 
     /// Sends a call, or without `to` creates a contract, and waits until a block has it.
@@ -207,10 +217,10 @@ impl Wallet {
             };
             let sent = Instant::now();
             while sent.elapsed() < self.patience {
-                match self.outcome(nonce, &versions).await {
-                    Ok(Some(Some(mined))) => return Ok(mined),
+                match self.nonce_use(nonce, &versions).await {
+                    Ok(NonceUse::Mined(mined)) => return Ok(mined),
                     Err(failed @ EvmError::Failed(_)) => return Err(failed),
-                    Ok(Some(None)) if self.replaces_pending => return Err(in_doubt),
+                    Ok(NonceUse::UsedByUnknown) if self.replaces_pending => return Err(in_doubt),
                     _ if started.elapsed() > self.timeout => return Err(in_doubt),
                     _ => tokio::time::sleep(POLL).await,
                 }

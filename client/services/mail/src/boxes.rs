@@ -15,7 +15,7 @@ use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
 use crate::envelope::{Envelope, MAX_TEXT};
-use crate::error::{Result, error, invalid};
+use crate::error::{MailCode, Result, error, invalid};
 use crate::protocol::{Contacts, Page, Relation, Thread};
 use crate::rules::Usage;
 
@@ -127,7 +127,7 @@ impl Boxes {
                 "its operator gives it no undelete period, retention, versioning or other expiry, and runs `wmall bucket \
                  lifecycle set {bucket} messages --prefix {MESSAGES_PREFIX} --older-than 90d --expire`"
             );
-            error("bad_config", format!("the bucket {bucket} does not expire messages as the mailbox requires"), &hint)
+            error(MailCode::BadConfig, format!("the bucket {bucket} does not expire messages as the mailbox requires"), &hint)
         })
     }
 
@@ -160,7 +160,7 @@ impl Boxes {
             .await?;
         let corrupt = |_| {
             error(
-                "corrupt",
+                MailCode::Corrupt,
                 format!("the object {name} is damaged"),
                 "the service's operator can delete it",
             )
@@ -220,7 +220,7 @@ impl Boxes {
             tokio::time::sleep(Duration::from_millis(random::bytes::<1>()[0].into())).await;
         }
         Err(error(
-            "busy",
+            MailCode::Busy,
             "too many calls of this account are in progress",
             "try again",
         ))

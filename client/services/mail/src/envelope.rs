@@ -11,7 +11,7 @@ use wmall_ledger::json::Base64;
 use wmall_ledger::{AccountId, encode};
 use wmall_rbft::{Checker, Signer, Zip215};
 
-use crate::error::{Result, error, invalid};
+use crate::error::{MailCode, Result, error, invalid};
 
 /// Maximum length of a message in bytes.
 pub const MAX_TEXT: usize = 4096;
@@ -60,7 +60,11 @@ impl Envelope {
                 "this one has {}, without the white space around it",
                 text.len()
             );
-            return Err(error("invalid", "a message has 1 to 4096 bytes", &hint));
+            return Err(error(
+                MailCode::Invalid,
+                "a message has 1 to 4096 bytes",
+                &hint,
+            ));
         }
         let salted = [&random::bytes::<SALT>(), text.as_bytes()].concat();
         let digest = Hex(blake3::hash(&salted).into());

@@ -18,7 +18,7 @@ mod sign_in;
 
 pub use boxes::MESSAGES_PREFIX;
 pub use envelope::{Envelope, MAX_TEXT};
-pub use error::MailError;
+pub use error::{MailCode, MailError};
 pub use mailbox::{Letter, Letters, Mailbox};
 pub use protocol::{Call, Contacts, Relation, Thread};
 pub use remote::{ServiceUrl, parse_invitation};

@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
 use tokio::sync::Mutex;
 use wmall_chain_api::{AddressSecret, Hex, KeyFile};
 use wmall_chain_runtime::mall::{Order, SHOPS};
 use wmall_chain_runtime::private::{Act, READERS};
+use wmall_chain_runtime::queries;
 use wmall_client::{AddressFile, ChainClient, ReaderId, ReaderKey};
 use wmall_ledger::{AccountId, Body};
 
 use crate::envelope::{Envelope, Header, Sealed};
-use crate::error::{MailError, Result, error};
+use crate::error::{MailCode, MailError, Result, error};
 use crate::protocol::{Call, Contacts, Page, Relation, Thread};
 use crate::remote::ServiceUrl;
 
@@ -79,7 +79,7 @@ pub struct Mailbox<'a> {
 
 fn no_reader() -> MailError {
     error(
-        "no_reader_key",
+        MailCode::NoReaderKey,
         "the recipient has not turned messages on",
         "it runs `wmall message register`, or opens Messages in its wallet",
     )
@@ -127,7 +127,7 @@ impl<'a> Mailbox<'a> {
         let config = self.service.config().await?;
         if config.chain.0 != self.chain.genesis().id().0.0 {
             return Err(error(
-                "bad_config",
+                MailCode::BadConfig,
                 "the mailbox service belongs to another chain",
                 "check its URL",
             ));
@@ -144,7 +144,7 @@ impl<'a> Mailbox<'a> {
     /// Every call can be repeated. A restarted service has forgotten the session.
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T> {
         match self.service.call(&self.token().await?, &call).await {
-            Err(failed) if failed.is_temporary() || failed.code == "denied" => {
+            Err(failed) if failed.is_temporary() || failed.kind() == Some(MailCode::Denied) => {
                 *self.session.lock().await = None
             }
             result => return result,
@@ -218,11 +218,11 @@ impl<'a> Mailbox<'a> {
         self.call(Call::Send(envelope.clone()))
             .await
             .map_err(|failed| match failed.is_temporary() {
-                true => error(
-                    &failed.code,
-                    format!("{failed}; the message may have arrived"),
-                    "read the thread before you send it again",
-                ),
+                true => MailError {
+                    reason: format!("{failed}; the message may have arrived"),
+                    hint: "read the thread before you send it again".into(),
+                    ..failed
+                },
                 false => failed,
             })
     }
@@ -272,10 +272,11 @@ impl<'a> Mailbox<'a> {
                 Some(known) => *known,
                 None => {
                     self.chain
-                        .query_as(
-                            "members",
-                            json!({ "signs": { "account": from, "author": author, "key": envelope.key } }),
-                        )
+                        .run_query(queries::SignsFor {
+                            account: from,
+                            author,
+                            key: envelope.key.0,
+                        })
                         .await?
                 }
             };
@@ -312,9 +313,14 @@ impl<'a> Mailbox<'a> {
             sent_ms,
             ..
         } = envelope.header;
-        let query = json!({ "signed": { "account": from, "author": author, "key": envelope.key, "at_ms": sent_ms } });
+        let query = queries::SignedFor {
+            account: from,
+            author,
+            key: envelope.key.0,
+            at_ms: sent_ms,
+        };
 
-        let was_signed = self.chain.query_if_known("members", query).await? == Some(true);
+        let was_signed = self.chain.query_if_known(query).await? == Some(true);
         Ok(was_signed && self.chain.lineage().await?.contains(&chain.0))
     }
 
@@ -375,7 +381,7 @@ impl<'a> Mailbox<'a> {
             .zip(order.delivery.as_ref())
             .map(|(sealed, cited)| AddressFile::cited(order.buyer, cited, sealed.0));
         file.transpose()
-            .map_err(|why| error("corrupt", why, "reject the order"))
+            .map_err(|why| error(MailCode::Corrupt, why, "reject the order"))
     }
 
     /// Deletes the address of an order that is shipped or finished. Returns false if it was not stored.

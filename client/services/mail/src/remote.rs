@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_ledger::AccountId;
 
-use crate::error::{MailError, Result, error};
+use crate::error::{MailCode, MailError, Result, error};
 use crate::protocol::Call;
 use crate::sign_in::{challenge, sign_challenge};
 
@@ -65,7 +65,7 @@ impl ServiceUrl {
             .unwrap_or(why);
         let hint = "check the URL, and that the explorer runs; for a private certificate authority, set SSL_CERT_FILE";
         error(
-            "unreachable",
+            MailCode::Unreachable,
             format!("no valid response from {}: {cause}", self.origin),
             hint,
         )

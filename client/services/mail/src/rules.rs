@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use wmall_ledger::{AccountId, DAY_MS};
 
-use crate::error::{Result, error};
+use crate::error::{MailCode, Result, error};
 use crate::protocol::{Contacts, Relation};
 
 /// The writes per UTC day of a member, of any other account, and of either to one recipient.
@@ -27,7 +27,7 @@ impl Usage {
         }
         if self.count >= quota {
             return Err(error(
-                "quota_exceeded",
+                MailCode::QuotaExceeded,
                 "today's quota of the mailbox is used up",
                 "try again after 00:00 UTC",
             ));
@@ -56,7 +56,7 @@ impl Contacts {
             list.extend((relation == meaning).then_some(other));
             if list.len() > MAX_CONTACTS {
                 let reason = "an account follows at most 2000 accounts, and blocks as many";
-                return Err(error("too_many_contacts", reason, "remove one first"));
+                return Err(error(MailCode::TooManyContacts, reason, "remove one first"));
             }
         }
         Ok(())
@@ -70,7 +70,7 @@ impl Contacts {
         }
         let hint = "you can write to members, to your customers and to your followers, unless they have blocked you";
         Err(error(
-            "not_accepted",
+            MailCode::NotAccepted,
             "the recipient does not accept your messages",
             hint,
         ))

@@ -12,6 +12,7 @@ use wmall_chain_runtime::mall::{
 };
 use wmall_chain_runtime::members::{Member, Offices, Role, Status};
 use wmall_chain_runtime::private::READERS;
+use wmall_chain_runtime::queries;
 use wmall_client::{AddressFile, ChainClient, Client};
 use wmall_ledger::AccountId;
 use wmall_proto::BucketName;
@@ -19,7 +20,7 @@ use wmall_proto::rpc::Condition;
 
 use crate::boxes::{Boxes, Folder};
 use crate::envelope::{Envelope, Header, Sealed};
-use crate::error::{MailError, Result, error, invalid};
+use crate::error::{MailCode, MailError, Result, error, invalid};
 use crate::protocol::{Call, Relation, Thread};
 use crate::rules::{ACCOUNT_QUOTA, MEMBER_QUOTA, PAIR_QUOTA};
 
@@ -40,7 +41,7 @@ pub struct MailService {
 
 fn denied(reason: &str) -> MailError {
     error(
-        "denied",
+        MailCode::Denied,
         reason,
         "staff can use only the threads of their shop's orders; check the key",
     )
@@ -49,7 +50,7 @@ fn denied(reason: &str) -> MailError {
 async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let late = |_| {
         error(
-            "timeout",
+            MailCode::Timeout,
             "the mailbox service gets no response from the store or the chain",
             "try again, or tell its operator",
         )
@@ -93,20 +94,24 @@ impl MailService {
     ///
     /// See [`MailError::code`].
     pub async fn serve(&self, caller: AccountId, call: Call) -> Result<Value> {
-        let _place = self
-            .calls
-            .try_acquire()
-            .map_err(|_| error("busy", "too many calls are in progress", "try again"))?;
+        let _place = self.calls.try_acquire().map_err(|_| {
+            error(
+                MailCode::Busy,
+                "too many calls are in progress",
+                "try again",
+            )
+        })?;
         if self.chain.protocol().await? < 4 {
             return Err(error(
-                "no_mailbox",
+                MailCode::NoMailbox,
                 "the mailbox needs ledger protocol 4",
                 "the council must upgrade the chain",
             ));
         }
         let result = in_time(self.dispatch(caller, call)).await;
         if let Err(failed) = &result
-            && (failed.is_temporary() || ["bad_config", "refused"].contains(&failed.code.as_str()))
+            && (failed.is_temporary()
+                || matches!(failed.kind(), Some(MailCode::BadConfig | MailCode::Refused)))
         {
             tracing::warn!(
                 code = failed.code,
@@ -181,10 +186,7 @@ impl MailService {
     }
 
     async fn member(&self, account: AccountId) -> Result<Option<Member>> {
-        Ok(self
-            .chain
-            .query_as("members", json!({ "member": account }))
-            .await?)
+        Ok(self.chain.run_query(queries::Member { account }).await?)
     }
 
     async fn acts_for(&self, caller: AccountId, account: AccountId) -> Result<bool> {
@@ -193,7 +195,7 @@ impl MailService {
         }
         let offices: Offices = self
             .chain
-            .query_as("members", json!({ "offices": caller }))
+            .run_query(queries::Offices { account: caller })
             .await?;
         Ok(offices.merchants.contains(&account))
     }
@@ -223,7 +225,7 @@ impl MailService {
                 Ok(order)
             }
             _ => Err(error(
-                "not_found",
+                MailCode::NotFound,
                 "you have no order with this number",
                 "check the number and the key",
             )),
@@ -242,7 +244,7 @@ impl MailService {
                 Ok(ACCOUNT_QUOTA)
             }
             None => Err(error(
-                "not_registered",
+                MailCode::NotRegistered,
                 "your account has not turned messages on",
                 "run `wmall message register`",
             )),
@@ -346,7 +348,7 @@ impl MailService {
                 .is_some_and(|member| member.status != Status::Active)
         {
             return Err(error(
-                "denied",
+                MailCode::Denied,
                 "a suspended or revoked member can write only about orders",
                 "ask the council",
             ));
@@ -354,7 +356,7 @@ impl MailService {
         contacts.admit(&from, has_order || self.is_open(from, to).await?)?;
         if own.blocked.contains(&to) {
             return Err(error(
-                "blocked",
+                MailCode::Blocked,
                 "you have blocked this account",
                 "unblock it first, so that it can reply",
             ));
@@ -413,7 +415,7 @@ impl MailService {
         let thread = Folder::Thread(Thread::Order(order.id));
         if order.state != OrderState::Disputed || !self.is_arbiter(arbiter).await? {
             return Err(error(
-                "not_disputed",
+                MailCode::NotDisputed,
                 "only the thread of a disputed order can be disclosed, and only to an arbiter",
                 "dispute the order first; `wmall member ls` lists the arbiters",
             ));
@@ -463,7 +465,7 @@ impl MailService {
             .await
         {
             // A full mailbox must not stop orders.
-            Err(failed) if failed.code != "bad_config" => Err(failed),
+            Err(failed) if failed.kind() != Some(MailCode::BadConfig) => Err(failed),
             _ => Ok(self.boxes.store.put_address(&file).await?),
         }
     }

@@ -17,6 +17,7 @@ use wmall_chain_api::{
     show_amount,
 };
 use wmall_chain_runtime::points::{self, Change, MemberId, Program};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::{bills, exchange, reserve};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Transaction, Unsigned, decode};
 use wmall_runtime::folder::write_durably;
@@ -181,10 +182,15 @@ async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failu
             proof.header.time.0,
         );
     }
-    for notice in all.iter_mut().filter(|notice| notice.account.is_some()) {
-        let query =
-            json!({ "link": { "merchant": till.program.merchant, "account": notice.account } });
-        notice.member_id = serde_json::from_value(till.chain.query("points", query).await?)?;
+    for notice in &mut all {
+        if let Some(address) = &notice.account {
+            let account = address.parse()?;
+            let query = queries::LinkedMember {
+                merchant: till.program.merchant,
+                account,
+            };
+            notice.member_id = till.chain.run_query(query).await?;
+        }
     }
     Ok(all)
 }

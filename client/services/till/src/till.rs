@@ -150,8 +150,9 @@ impl Till {
     /// Returns the reference for a receipt's award, and the units that it has left if it is recorded. A redemption on
     /// the same receipt may have taken the receipt's own reference.
     async fn award_of(&self, receipt: &str) -> Result<(String, Option<u64>), ChainError> {
-        match self.first_use(receipt).await?.map(|first| first.reversible) {
-            Some(None) => {
+        match self.first_use(receipt).await? {
+            // Only an award is reversible.
+            Some(first) if first.reversible.is_none() => {
                 let other = derived(receipt, "earned");
                 let left = self
                     .first_use(&other)
@@ -159,7 +160,7 @@ impl Till {
                     .and_then(|first| first.reversible);
                 Ok((other, left))
             }
-            left => Ok((receipt.into(), left.flatten())),
+            first => Ok((receipt.into(), first.and_then(|award| award.reversible))),
         }
     }
 

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use wmall_client::{ChainError, ClientError, PlanError};
-use wmall_mail::MailError;
+use wmall_mail::{MailCode, MailError};
 use wmall_pages::{Block, Cell, Document};
 use wmall_proto::ErrorCode;
 use wmall_till::TillError;
@@ -165,32 +165,27 @@ impl From<ClientError> for PageError {
 
 impl From<MailError> for PageError {
     fn from(error: MailError) -> Self {
-        let known = [
-            (
-                "not_accepted",
-                "You can write to members, to your customers and to your followers, unless they have blocked you.",
-            ),
-            ("blocked", "Unblock it first."),
-            (
-                "not_registered",
-                "Choose \"Turn on messages\" on the page Messages.",
-            ),
-            (
-                "no_reader_key",
-                "It must first turn on messages in its wallet.",
-            ),
-            ("quota_exceeded", "Try again after 00:00 UTC."),
-            ("not_disputed", "Go back to the order."),
-        ];
-        match known.into_iter().find(|(code, _)| *code == error.code) {
-            Some((code, hint)) => Self {
-                code,
-                hint,
-                ..invalid(error)
-            },
-            None if error.is_temporary() => unavailable("unreachable", error),
-            None if error.code == "bad_config" => unavailable("bad_config", error),
-            None => invalid(error),
+        let Some(code) = error.kind() else {
+            return invalid(error);
+        };
+
+        let hint = match code {
+            MailCode::NotAccepted => {
+                "You can write to members, to your customers and to your followers, unless they have blocked you."
+            }
+            MailCode::Blocked => "Unblock it first.",
+            MailCode::NotRegistered => "Choose \"Turn on messages\" on the page Messages.",
+            MailCode::NoReaderKey => "It must first turn on messages in its wallet.",
+            MailCode::QuotaExceeded => "Try again after 00:00 UTC.",
+            MailCode::NotDisputed => "Go back to the order.",
+            MailCode::BadConfig => return unavailable("bad_config", error),
+            _ if error.is_temporary() => return unavailable("unreachable", error),
+            _ => return invalid(error),
+        };
+        Self {
+            code: code.as_str(),
+            hint,
+            ..invalid(error)
         }
     }
 }

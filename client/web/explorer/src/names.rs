@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use jsonrpsee_ws_client::WsClient;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 use wmall_chain_api::{ChainApiClient, show_amount};
 use wmall_chain_runtime::equity::Overview;
 use wmall_chain_runtime::members::Member;
 use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
+use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::reserve::Backing;
 use wmall_chain_runtime::{account_name, wmall};
 use wmall_ledger::json::Decimal;
@@ -45,7 +46,12 @@ pub(crate) struct Names {
 }
 
 /// Runs a module's query, and decodes the response.
-pub(crate) async fn query<T: DeserializeOwned>(
+pub(crate) async fn query<Q: TypedQuery>(rpc: &WsClient, query: Q) -> Result<Q::Response> {
+    query_as(rpc, Q::MODULE, query.into_json()).await
+}
+
+/// Like [`query`], for a query that is already JSON.
+pub(crate) async fn query_as<T: DeserializeOwned>(
     rpc: &WsClient,
     module: &str,
     query: Value,
@@ -55,28 +61,27 @@ pub(crate) async fn query<T: DeserializeOwned>(
 }
 
 /// Like [`query`], but returns `None` if the validator runs an older release that does not know the query.
-pub(crate) async fn query_if_known<T: DeserializeOwned>(
+pub(crate) async fn query_if_known<Q: TypedQuery>(
     rpc: &WsClient,
-    module: &str,
-    query: Value,
-) -> Result<Option<T>> {
-    match rpc.query(module.into(), query).await {
+    query: Q,
+) -> Result<Option<Q::Response>> {
+    match rpc.query(Q::MODULE.into(), query.into_json()).await {
         Err(why) if wmall_chain_api::is_unknown_query(&why) => Ok(None),
         response => serde_json::from_value(response?).map_err(|why| unavailable("corrupt", why)),
     }
 }
 
 /// Reads a list that a module returns in pages.
-async fn list<T: DeserializeOwned>(
+async fn list<T, Q: TypedQuery<Response = Vec<T>>>(
     rpc: &WsClient,
-    (module, name): (&str, &str),
+    page_from: fn(u32) -> Q,
     id: fn(&T) -> u32,
 ) -> Result<Vec<T>> {
     const SMALLEST_PAGE: usize = 256;
     let mut all = Vec::new();
     loop {
         let from = all.last().map_or(0, |last| id(last).saturating_add(1));
-        let page: Vec<T> = query(rpc, module, json!({ name: { "from": from } })).await?;
+        let page: Vec<T> = query(rpc, page_from(from)).await?;
         let is_last = page.len() < SMALLEST_PAGE;
         all.extend(page);
         if is_last || all.len() >= MAX_NAMES {
@@ -121,11 +126,23 @@ pub(crate) fn short(text: &str) -> String {
 
 impl Names {
     pub(crate) async fn load(rpc: &WsClient, now_ms: u64) -> Result<Self> {
-        let assets = list(rpc, ("issuers", "assets"), |asset: &Asset| asset.id.0).await?;
-        let members = list(rpc, ("members", "members"), |member: &Member| member.id).await?;
-        let programs = list(rpc, ("points", "programs"), |program: &Program| {
-            program.asset.0
-        })
+        let assets = list(
+            rpc,
+            |from| queries::Assets { from }.decoded_as(),
+            |asset: &Asset| asset.id.0,
+        )
+        .await?;
+        let members = list(
+            rpc,
+            |from| queries::Members { from },
+            |member: &Member| member.id,
+        )
+        .await?;
+        let programs = list(
+            rpc,
+            |from| queries::Programs { from },
+            |program: &Program| program.asset.0,
+        )
         .await?;
         Ok(Self {
             assets: assets.into_iter().map(|asset| (asset.id, asset)).collect(),
@@ -137,8 +154,8 @@ impl Names {
                 .into_iter()
                 .map(|program| (program.merchant, program))
                 .collect(),
-            backing: query(rpc, "reserve", json!({ "backing": { "at_ms": now_ms } })).await?,
-            equity: query(rpc, "equity", json!("overview")).await?,
+            backing: query(rpc, queries::Backing { at_ms: now_ms }).await?,
+            equity: query(rpc, queries::EquityOverview {}).await?,
         })
     }
 

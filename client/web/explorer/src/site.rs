@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use jsonrpsee_ws_client::WsClient;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 use wmall_chain_api::{ChainApiClient, KeyFile, StatusView};
 use wmall_chain_runtime::mall::{Product, Query};
 use wmall_chain_runtime::members::Offices;
+use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::{Audience, Viewer};
 use wmall_client::{ChainClient, Client};
 use wmall_ledger::AccountId;
@@ -167,7 +168,7 @@ impl Site {
     ) -> Result<Visit<'_>> {
         let (rpc, status) = self.connection().await?;
         let Offices { merchants, governs } = match account {
-            Some(account) => names::query(&rpc, "members", json!({ "offices": account })).await?,
+            Some(account) => names::query(&rpc, queries::Offices { account }).await?,
             None => Offices::default(),
         };
         let viewer = Viewer {
@@ -204,12 +205,12 @@ pub(crate) struct Visit<'a> {
 }
 
 impl Visit<'_> {
-    pub(crate) async fn query<T: DeserializeOwned>(&self, module: &str, query: Value) -> Result<T> {
-        names::query(&self.rpc, module, query).await
+    pub(crate) async fn query<Q: TypedQuery>(&self, query: Q) -> Result<Q::Response> {
+        names::query(&self.rpc, query).await
     }
 
     pub(crate) async fn mall<T: DeserializeOwned>(&self, query: Query) -> Result<T> {
-        self.query("mall", json!(query)).await
+        names::query_as(&self.rpc, "mall", json!(query)).await
     }
 
     pub(crate) fn require(&self, audience: Audience) -> Result<()> {

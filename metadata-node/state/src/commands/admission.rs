@@ -44,7 +44,7 @@ impl TypicalWeights {
         {
             let (largest, sum) = others.entry(&disk.node).or_default();
             *largest = (*largest).max(u64::from(disk.weight));
-            *sum = *sum + u64::from(disk.weight);
+            *sum += u64::from(disk.weight);
         }
 
         let disk =

@@ -28,9 +28,7 @@ pub(crate) enum Fate {
     Kept,
     /// The object can be restored during the undelete period. `shared` bytes of it are not charged
     /// to the quota.
-    Removed {
-        shared: u64,
-    },
+    Removed { shared: u64 },
     /// The object is deleted permanently.
     Purged,
 }

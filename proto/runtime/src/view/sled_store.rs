@@ -119,7 +119,7 @@ impl SledStore {
             for key in rest.keys().take(REMOVAL_BATCH_KEYS) {
                 let key = key?;
                 batch.remove(key.clone());
-                removed = removed + 1;
+                removed += 1;
                 last = Some(key);
             }
 

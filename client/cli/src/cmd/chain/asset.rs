@@ -3,6 +3,7 @@
 use clap::ArgGroup;
 use serde::Deserialize;
 use wmall_chain_runtime::assets::{self, MAX_DECIMALS};
+use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::{issuers, payments};
 use wmall_ledger::AssetTerms;
 use wmall_ledger::json::MaybeDecimal;
@@ -231,7 +232,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
         AssetCommand::Ls => {
             let fetch = async |from| {
                 Ok(chain
-                    .query_as("issuers", json!({ "assets": { "from": from } }))
+                    .run_query(queries::Assets { from }.decoded_as())
                     .await?)
             };
             Listing::new(context.format, COLUMNS)

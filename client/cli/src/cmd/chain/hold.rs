@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 use wmall_chain_runtime::payments::{Act, OpenHold};
+use wmall_chain_runtime::queries::{self, TypedQuery};
 
 use super::account::{AccountOf, Recipient, address, id_of, parse_account};
 use super::amount::{AmountArgs, AssetOf, Labels};
@@ -90,15 +91,18 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
             holds: mut page,
             next,
         } = match chain
-            .query_as::<Vec<Listed>>("payments", json!({ "holds": { "from": from.to_string() } }))
+            .run_query(queries::Holds { from }.decoded_as::<Vec<Listed>>())
             .await
         {
             // Only an auditor's token sees all holds.
-            Err(wmall_client::ChainError::Refused(_)) if account.is_some() => {
+            Err(wmall_client::ChainError::Refused(_)) if let Some(account) = account => {
                 chain
-                    .query_as(
-                        "payments",
-                        json!({ "holds_of": { "account": account, "from": from.to_string() } }),
+                    .run_query(
+                        queries::HoldsOf {
+                            account: AccountId(account.0),
+                            from,
+                        }
+                        .decoded_as(),
                     )
                     .await?
             }

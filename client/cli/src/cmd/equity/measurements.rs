@@ -65,8 +65,8 @@ impl Measurements {
                 node: disk.node.to_string(),
                 ..DiskSums::default()
             });
-            own.samples = own.samples + 1;
-            own.available = own.available + u64::from(disk.is_available);
+            own.samples += 1;
+            own.available += u64::from(disk.is_available);
             own.bytes
                 .iter_mut()
                 .zip(disk.bytes)

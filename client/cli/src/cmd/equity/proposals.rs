@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use wmall_chain_runtime::decode_act;
 use wmall_chain_runtime::gov::{InvalidMotion, Measure, Motion, Poll, Proposal};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::wmall::Electorate;
 use wmall_ledger::{Transaction, Unsigned, council};
 
@@ -101,7 +102,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         if chain.protocol().await? >= 4 {
             polls.replace(
                 chain
-                    .query_as::<Vec<(u64, Poll)>>("gov", json!({ "polls": { "from": from } }))
+                    .run_query(queries::Polls { from })
                     .await?
                     .into_iter()
                     .collect(),

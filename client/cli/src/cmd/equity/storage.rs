@@ -1,5 +1,6 @@
 //! `wmall node payout`, `rewards` and `attest`: the storage rewards, for operators and for attestors.
 
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::rewards::{Act, MAX_NODES, NodeReward, Registration};
 use wmall_client::Client;
 use wmall_data_node::{Config, Superblock};
@@ -204,11 +205,11 @@ impl Attestor<'_> {
         for (mut figures, disks) in all {
             let mut is_registered = false;
             for disk in disks {
-                is_registered = !self
+                is_registered = self
                     .chain
-                    .query("rewards", json!({ "payout": Hex(disk) }))
+                    .run_query(queries::PayoutAccount { disk })
                     .await?
-                    .is_null();
+                    .is_some();
                 if is_registered {
                     figures.disk = disk;
                     break;

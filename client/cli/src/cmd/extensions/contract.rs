@@ -1,6 +1,7 @@
 //! `wmall contract`.
 
 use wmall_chain_runtime::contracts::{Act, CODE, Call, Contract, Funds, Slot, account_of};
+use wmall_chain_runtime::queries;
 use wmall_client::ChainError;
 
 use super::project::{self, Example};
@@ -214,10 +215,10 @@ async fn show(
     if let Some(asset) = asset {
         let info = asset.info(chain).await?;
         let units: String = chain
-            .query_as(
-                "contracts",
-                json!({ "balance": { "contract": id, "asset": info.id } }),
-            )
+            .run_query(queries::ContractBalance {
+                contract: id,
+                asset: info.id,
+            })
             .await?;
         let labels = Labels::of(chain, [info.id]).await;
         balance = units.parse().ok().map(|units| labels.show(info.id, units));
@@ -285,8 +286,12 @@ async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<Stri
     }
     let mut after = None;
     loop {
-        let query = json!({ "slots": { "contract": id, "owner": owner, "after": after } });
-        let page: Vec<Slot> = chain.query_as("contracts", query).await?;
+        let query = queries::ContractSlots {
+            contract: id,
+            owner,
+            after,
+        };
+        let page: Vec<Slot> = chain.run_query(query).await?;
         let Some(last) = page.last() else {
             return listing.end();
         };
@@ -357,11 +362,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
         }
         ContractCommand::Ls => {
             let chain = context.chain()?;
-            let fetch = async |from| {
-                Ok(chain
-                    .query_as("contracts", json!({ "contracts": { "from": from } }))
-                    .await?)
-            };
+            let fetch = async |from| Ok(chain.run_query(queries::Contracts { from }).await?);
             let row = |one: &Contract| {
                 vec![
                     one.id.to_string(),

@@ -3,6 +3,7 @@
 use wmall_chain_runtime::evm::{
     BURNS, Bridge, Mandate, Outbound, Overview, Progress, TRANSFERS, quorum,
 };
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve;
 use wmall_evm::{
     At, Mined, Node, TokenContract, TokenStatus, VaultContract, VaultStatus, approvals, bridge,
@@ -345,15 +346,15 @@ async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option
     let holder = sent.unsigned.sender;
     let vault = VaultContract::open(node, &vault_of(chain, &gateway).await?).await?;
     let payout = payout_id(&holder, units, &reference);
-    let query = json!({ "is_returned": { "gateway": gateway, "withdrawal": hold } });
+    let query = queries::IsReturned {
+        gateway,
+        withdrawal: hold,
+    };
     let state = if vault.is_paid(payout, At::Finalized).await? {
         CrossingState::Delivered
     } else if vault.is_paid(payout, At::Latest).await? {
         CrossingState::AwaitsFinality
-    } else if chain
-        .query_from(proof.header.sequence.0, "reserve", query)
-        .await?
-    {
+    } else if chain.run_query_from(proof.header.sequence.0, query).await? {
         CrossingState::Refunded
     } else {
         CrossingState::AwaitsGateway

@@ -1,6 +1,7 @@
 //! `wmall member`: the council's members, and merchants' staff.
 
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
+use wmall_chain_runtime::queries;
 
 use super::merchant::{MerchantOf, parse_point, point};
 use crate::cmd::chain::prelude::*;
@@ -138,7 +139,7 @@ const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
 /// Returns the frozen accounts. A member that is revoked can be frozen too.
 async fn frozen(chain: &ChainClient) -> Outcome<Vec<AccountId>> {
     Ok(chain
-        .query_if_known("members", json!("frozen"))
+        .query_if_known(queries::FrozenMembers {})
         .await?
         .unwrap_or_default())
 }
@@ -191,11 +192,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
             return execute(context, chain, Act::Leave.body(), &args).await;
         }
         MemberCommand::Ls => {
-            let fetch = async |from| {
-                Ok(chain
-                    .query_as("members", json!({ "members": { "from": from } }))
-                    .await?)
-            };
+            let fetch = async |from| Ok(chain.run_query(queries::Members { from }).await?);
             let frozen = frozen(chain).await?;
             return Listing::new(context.format, COLUMNS)
                 .by_id(fetch, |one: &Member| one.id.into(), |one| row(one, &frozen))
@@ -289,16 +286,10 @@ async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) ->
         }
         StaffCommand::Ls { merchant } => {
             let merchant = merchant.account(chain).await?;
-            let all: Vec<Staff> = match chain
-                .query_if_known("members", json!({ "all_staff": merchant }))
-                .await?
+            let all: Vec<Staff> = match chain.query_if_known(queries::AllStaff { merchant }).await?
             {
                 Some(all) => all,
-                None => {
-                    chain
-                        .query_as("members", json!({ "staff": merchant }))
-                        .await?
-                }
+                None => chain.run_query(queries::Staff { merchant }).await?,
             };
             let has_till = all.iter().any(|staff| staff.right == Right::Till);
             let decimals = if has_till {

@@ -5,6 +5,7 @@ use wmall_chain_api::MemberSecret;
 use wmall_chain_runtime::exchange::{FeeMode, PRICE_DECIMALS, Posted};
 use wmall_chain_runtime::explain;
 use wmall_chain_runtime::points::{Act, MAX_POINTS_DECIMALS, Program};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::settlement::obstacle;
 
 use super::connector::{self, ConnectorCommand};
@@ -284,9 +285,7 @@ impl Shown {
 
 async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     let fetch = async |from| {
-        let page: Vec<Program> = chain
-            .query_as("points", json!({ "programs": { "from": from } }))
-            .await?;
+        let page: Vec<Program> = chain.run_query(queries::Programs { from }).await?;
         stream::iter(page)
             .map(|program| Shown::of(chain, program))
             .buffered(4)

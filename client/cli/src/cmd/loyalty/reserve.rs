@@ -1,6 +1,7 @@
 //! `wmall reserve`: creates POINT, mints and withdraws it, and shows its backing.
 
 use clap::builder::NonEmptyStringValueParser;
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve::{Act, Backing, Gateway, Valued, Withdrawal};
 use wmall_client::Trade;
 
@@ -259,7 +260,7 @@ pub(crate) struct ShownBacking {
 async fn show(context: &Context, chain: &ChainClient) -> Outcome {
     let backing = chain.backing().await?;
     let unreachable = chain
-        .query_if_known("reserve", json!("unreachable"))
+        .query_if_known(queries::UnreachableGateways {})
         .await?
         .unwrap_or_default();
     let labels = Labels::of(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
@@ -292,13 +293,12 @@ async fn withdrawals(
     let holder = holder.map(id_of).transpose()?;
     let gateway = chain.member(&id_of(gateway)?).await?.account;
     let fetch = async |from| {
-        let mut query = json!({ "gateway": gateway, "from": from });
-        // Validators of 0.2.0 reject the field.
-        if let Some(holder) = holder {
-            query["holder"] = json!(holder);
-        }
         Ok(chain
-            .query_as("reserve", json!({ "withdrawals": query }))
+            .run_query(queries::Withdrawals {
+                gateway,
+                from,
+                holder,
+            })
             .await?)
     };
     let row = |Withdrawal {

@@ -5,6 +5,7 @@ use wmall_chain_api::{Hex, MemberSecret};
 use wmall_chain_runtime::points::{
     Act, Customer, MAX_ENTRIES, MEMBER_TOTALS, MemberId, MemberTotals, Recorded,
 };
+use wmall_chain_runtime::queries;
 use wmall_client::{ChainError, PlanError};
 
 use super::member_list::read_numbers;
@@ -42,8 +43,10 @@ async fn ran_on_this_chain(chain: &ChainClient, transaction: Hex, height: u64) -
 
 /// Returns the height at which the merchant's current secret came into force on this chain.
 async fn rotation_height(chain: &ChainClient, merchant: &AccountId) -> Outcome<Option<u64>> {
-    let query = serde_json::json!({ "rotation": merchant });
-    Ok(chain.query_if_known("points", query).await?.flatten())
+    let query = queries::SecretRotation {
+        merchant: *merchant,
+    };
+    Ok(chain.query_if_known(query).await?.flatten())
 }
 
 /// Returns the card on which a sale was booked before the height `rotation`. Its id is public, so this needs no secret.

@@ -3,7 +3,8 @@
 use serde_json::Value;
 use wmall_chain_api::GenesisFiles;
 use wmall_chain_runtime::members::Member;
-use wmall_chain_runtime::settlement::{Act, Deposit, Line, Statement};
+use wmall_chain_runtime::queries;
+use wmall_chain_runtime::settlement::{Act, Deposit, Statement};
 use wmall_client::StatementProof;
 use wmall_ledger::{decode, encode};
 
@@ -124,8 +125,11 @@ async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
     let mut listing = Listing::new(context.format, Shown::COLUMNS);
     let mut from = 1;
     while from < deposit.open.number {
-        let query = json!({ "statements": { "merchant": member.account, "from": from } });
-        let mut page: Vec<Statement> = chain.query_as("settlement", query).await?;
+        let query = queries::Statements {
+            merchant: member.account,
+            from,
+        };
+        let mut page: Vec<Statement> = chain.run_query(query).await?;
         page.retain(|statement| (from..deposit.open.number).contains(&statement.period.number));
         listing.page(&Vec::from_iter(page.iter().map(Shown::from)), Shown::row)?;
         from = page.last().map_or(u32::MAX, |last| last.period.number + 1);
@@ -291,7 +295,9 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                 None => {
                     // Only the merchant may see its shop's lines before the period closes.
                     let sales = chain
-                        .query_as::<Vec<Line>>("settlement", json!({ "sales": member.account }))
+                        .run_query(queries::Sales {
+                            merchant: member.account,
+                        })
                         .await;
                     open.lines.extend(sales.unwrap_or_default());
                     Shown::from(&open).with(chain.liability(&member).await.ok().flatten())
@@ -300,7 +306,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             return context.format.print(&shown, Shown::describe);
         }
         SettlementCommand::Disputes => {
-            let open: Vec<Statement> = chain.query_as("settlement", json!("disputes")).await?;
+            let open: Vec<Statement> = chain.run_query(queries::DisputedStatements {}).await?;
             let row = |(shown, statement): (&Shown, &Statement)| {
                 [shown.row(), vec![statement.period.merchant.address()]].concat()
             };

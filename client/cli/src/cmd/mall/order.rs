@@ -404,7 +404,7 @@ async fn list(
         let Some(last) = page.get(PAGE_SIZE - 1) else {
             break;
         };
-        limit = limit - page.len();
+        limit -= page.len();
         query = query.after(last.id);
     }
     listing.end()

@@ -6,7 +6,6 @@ pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod migrate;
 pub(crate) mod mirror;
-mod part_file;
 pub(crate) mod proof;
 pub(crate) mod remove;
 mod rights;

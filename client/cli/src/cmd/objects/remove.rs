@@ -5,8 +5,9 @@ use std::ops::RangeInclusive;
 use wmall_client::Source;
 use wmall_proto::FileId;
 use wmall_proto::rpc::Condition;
+use wmall_transfer::tree::{ALL_VERSIONS, PrefixChange};
 
-use super::tree::{self, ALL_VERSIONS, Remote, Removed};
+use super::tree::{self, parse_remote};
 use crate::cmd::consent;
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_file, source_or_prefix, suggest_recursive};
@@ -49,17 +50,17 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
         if_match,
     } = args;
     if recursive && removed {
-        let remote = Remote::parse(&source)?;
+        let remote = parse_remote(&source)?;
         let what = format!("This permanently deletes every removed version under {source}.");
         consent::explicit(yes || dry_run, &what, "add --yes").await?;
-        tree::removed(context, remote, Removed::Purge, dry_run).await?;
+        tree::change(context, remote, PrefixChange::PurgeRemoved, dry_run).await?;
         if !dry_run {
             context.confirm("these versions are purged, and cannot be restored");
         }
         return Ok(());
     }
     if recursive {
-        let remote = Remote::parse(&source)?;
+        let remote = parse_remote(&source)?;
         let what = format!("This permanently deletes every object under {source}.");
         consent::explicit(
             yes || dry_run || !purge,
@@ -67,7 +68,7 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
             "add --yes, or omit --purge",
         )
         .await?;
-        return tree::remove(context, remote, purge, dry_run).await;
+        return tree::change(context, remote, PrefixChange::Remove { purge }, dry_run).await;
     }
     let text = &source;
     let source = source_or_prefix(&source)?;
@@ -128,8 +129,8 @@ pub(crate) async fn undelete(context: &Context, args: UndeleteArgs) -> Result<()
         former: version,
     } = args;
     if recursive {
-        let action = Removed::Restore(versions.unwrap_or(ALL_VERSIONS));
-        return tree::removed(context, Remote::parse(&source)?, action, dry_run).await;
+        let action = PrefixChange::Restore(versions.unwrap_or(ALL_VERSIONS));
+        return tree::change(context, parse_remote(&source)?, action, dry_run).await;
     }
     let source = source_or_prefix(&source)?;
     let store = context.connect().await?;

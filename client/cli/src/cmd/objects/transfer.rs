@@ -10,9 +10,9 @@ use wmall_client::{Client, ClientError, PutOptions, PutSummary, Source};
 use wmall_proto::rpc::{Ack, Condition};
 use wmall_proto::{ErrorCode, FileId, ObjectName, PoolName, RpcError, Scheme};
 use wmall_runtime::OutFile;
+use wmall_transfer::part_file::{MIN_RESUMED_BYTES, PartFile};
 
-use super::part_file::{MIN_RESUMED_BYTES, PartFile};
-use super::tree::{self, Remote};
+use super::tree::{self, parse_remote};
 use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
 use crate::cmd::parse::{
@@ -114,7 +114,7 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
         .map_err(not_text)?;
     match target {
         Some(target) if args.recursive && args.object.is_empty() => {
-            tree::put(context, args.file, Remote::parse(&target)?, options).await
+            tree::put(context, args.file, parse_remote(&target)?, options).await
         }
         _ if args.recursive => Err(Failure::usage("-r uploads one directory at a time")),
         target if args.object.is_empty() => {
@@ -125,7 +125,7 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
             let files = [args.file]
                 .into_iter()
                 .chain(args.object.into_iter().map(PathBuf::from));
-            tree::put_files(context, files.collect(), Remote::parse(&target)?, options).await
+            tree::put_files(context, files.collect(), parse_remote(&target)?, options).await
         }
         _ => Err(Failure::usage(
             "with several files, the last argument must be BUCKET/PREFIX/, with the final slash",
@@ -298,7 +298,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
         let directory = args.out.filter(|out| out.as_os_str() != "-");
         let directory =
             directory.ok_or_else(|| Failure::usage("-r needs a directory, given with -O"))?;
-        return tree::get(context, Remote::parse(&args.source)?, directory).await;
+        return tree::get(context, parse_remote(&args.source)?, directory).await;
     }
     let source = source_or_prefix(&args.source)?;
     let store = context.connect().await?;

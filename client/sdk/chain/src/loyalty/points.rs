@@ -1,6 +1,5 @@
 //! Reads members, points, rates and the backing of POINT, and records a till's entries.
 
-use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::exchange::{RATES, Rate};
@@ -10,6 +9,7 @@ use wmall_chain_runtime::points::{
     Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, PENDING_UNITS,
     PROGRAMS, Program, Recorded,
 };
+use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::reserve::Backing;
 use wmall_client_light::ChainError;
 use wmall_ledger::{AccountId, AssetId, Position};
@@ -92,9 +92,12 @@ impl ChainClient {
     ///
     /// As [`Self::table_entry`].
     pub async fn card(&self, asset: AssetId, customer: &Customer) -> Result<Card, ChainError> {
-        let query = json!({ "card": { "asset": asset, "customer": customer } });
+        let query = queries::Card {
+            asset,
+            customer: *customer,
+        };
         Ok(self
-            .entry_or_query(&CARDS, &customer.position(asset), "points", query)
+            .entry_or_query(&CARDS, &customer.position(asset), query)
             .await?
             .unwrap_or_default())
     }
@@ -120,10 +123,13 @@ impl ChainClient {
         to: Option<AccountId>,
         units: u64,
     ) -> Result<u64, ChainError> {
-        let query =
-            json!({ "quote": { "from": from, "to": to, "units": units, "at_ms": now_ms() } });
-        self.quoted("exchange", query, "a merchant has not posted a rate")
-            .await
+        let query = queries::ExchangeQuote {
+            from,
+            to,
+            units,
+            at_ms: now_ms(),
+        };
+        self.quoted(query, "a merchant has not posted a rate").await
     }
 
     /// Returns the POINT that depositing `units` of points in the basket would mint now, or with `redeem` what taking
@@ -138,9 +144,13 @@ impl ChainClient {
         units: u64,
         redeem: bool,
     ) -> Result<u64, ChainError> {
-        let query = json!({ "quote": { "merchant": merchant, "units": units, "redeem": redeem, "at_ms": now_ms() } });
+        let query = queries::BasketQuote {
+            merchant: *merchant,
+            units,
+            redeem,
+            at_ms: now_ms(),
+        };
         self.quoted(
-            "reserve",
             query,
             "these points are not listed in the basket or have no rate",
         )
@@ -149,11 +159,10 @@ impl ChainClient {
 
     async fn quoted(
         &self,
-        module: &str,
-        query: serde_json::Value,
+        query: impl TypedQuery<Response = Option<queries::DecimalText>>,
         cause: &str,
     ) -> Result<u64, ChainError> {
-        let units: Option<String> = self.query_as(module, query).await?;
+        let units: Option<String> = self.run_query(query).await?;
         required(units.and_then(|units| units.parse().ok()), || {
             format!("there is no quote: {cause}, or the quantity is too large")
         })
@@ -165,9 +174,7 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the council has not created POINT.
     pub async fn backing(&self) -> Result<Backing, ChainError> {
-        let backing = self
-            .query_as("reserve", json!({ "backing": { "at_ms": now_ms() } }))
-            .await?;
+        let backing = self.run_query(queries::Backing { at_ms: now_ms() }).await?;
         required(backing, || {
             "the council has not created POINT yet (`wmall reserve open`)".into()
         })
@@ -228,8 +235,11 @@ impl ChainClient {
         merchant: &AccountId,
         reference: &str,
     ) -> Result<Option<Recorded>, ChainError> {
-        let query = json!({ "entry": { "merchant": merchant, "reference": reference } });
-        self.entry_or_query(&ENTRIES, &(*merchant, reference.into()), "points", query)
+        let query = queries::TillEntry {
+            merchant: *merchant,
+            reference: reference.into(),
+        };
+        self.entry_or_query(&ENTRIES, &(*merchant, reference.into()), query)
             .await
     }
 
@@ -247,8 +257,10 @@ impl ChainClient {
             _ if self.protocol().await? < 4 => Ok(0),
             Customer::Account(account) => {
                 self.quoted(
-                    "points",
-                    json!({ "pending": { "asset": asset, "account": account } }),
+                    queries::PendingPoints {
+                        asset,
+                        account: *account,
+                    },
                     "the response is malformed",
                 )
                 .await

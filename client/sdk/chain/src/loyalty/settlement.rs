@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 use wmall_chain_runtime::members::Member;
+use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::settlement::{
     DEPOSITS, Deposit, LIABILITIES, Liability, STATEMENTS, Statement, statement_position,
 };
@@ -131,7 +132,11 @@ impl ChainClient {
     ///
     /// Fails if no validator responds, or the token may not see this.
     pub async fn liability(&self, merchant: &Member) -> Result<Option<Liability>, ChainError> {
-        self.open_liability("liability", merchant).await
+        let query = queries::Liability {
+            merchant: merchant.account,
+            at_ms: wmall_base::clock::now_ms(),
+        };
+        self.open_liability(query).await
     }
 
     /// Like [`Self::liability`], for any token. The movements are 0.
@@ -140,23 +145,21 @@ impl ChainClient {
     ///
     /// Fails if no validator responds.
     pub async fn cover(&self, merchant: &Member) -> Result<Option<Liability>, ChainError> {
-        self.open_liability("cover", merchant).await
+        let query = queries::Cover {
+            merchant: merchant.account,
+            at_ms: wmall_base::clock::now_ms(),
+        };
+        self.open_liability(query).await
     }
 
     async fn open_liability(
         &self,
-        query: &str,
-        merchant: &Member,
+        query: impl TypedQuery<Response = Option<Liability>>,
     ) -> Result<Option<Liability>, ChainError> {
         if self.protocol().await? < 4 {
             return Ok(None);
         }
-        let at_ms = wmall_base::clock::now_ms();
-        self.query_as(
-            "settlement",
-            serde_json::json!({ query: { "merchant": merchant.account, "at_ms": at_ms } }),
-        )
-        .await
+        self.run_query(query).await
     }
 
     async fn period_proof(

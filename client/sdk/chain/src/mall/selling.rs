@@ -1,13 +1,13 @@
 //! Reads what protocol 4 adds to the mall: policies, charges, rewards and statements.
 
-use serde_json::json;
 use wmall_base::clock::now_ms;
-use wmall_chain_runtime::growth::{self, Contributor, GrowthOverview};
+use wmall_chain_runtime::growth::{Contributor, GrowthOverview};
 use wmall_chain_runtime::mall::COUPON_MINIMUMS;
 use wmall_chain_runtime::mall::{
     CHARGES, Charges, Choices, OrderDetails, OrderQuote, POLICIES, Policy, Pricing, Query, Units,
     WholeOrder,
 };
+use wmall_chain_runtime::queries;
 use wmall_client_light::ChainError;
 use wmall_ledger::{AccountId, Position};
 
@@ -162,7 +162,7 @@ impl ChainClient {
     ///
     /// As [`Self::query_as`].
     pub async fn growth(&self) -> Result<GrowthOverview, ChainError> {
-        self.query_as("growth", json!(growth::Query::Overview { at_ms: now_ms() }))
+        self.run_query(queries::GrowthOverview { at_ms: now_ms() })
             .await
     }
 
@@ -172,7 +172,6 @@ impl ChainClient {
     ///
     /// As [`Self::query_as`].
     pub async fn contributor(&self, account: AccountId) -> Result<Contributor, ChainError> {
-        self.query_as("growth", json!(growth::Query::Account(account)))
-            .await
+        self.run_query(queries::Contributor { account }).await
     }
 }

@@ -2,13 +2,13 @@
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::channels::{
     Act, BOUND_OUTBOX, CLAIMED, LINKS, Link, OUTBOX, PEERS, Peer, Side, Transfer,
 };
 use wmall_chain_runtime::explain;
+use wmall_chain_runtime::queries;
 use wmall_client_light::ChainError;
 use wmall_ledger::{Body, CertifiedCheckpoint, Key, Position, encode};
 
@@ -35,7 +35,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn peers(&self) -> Result<Vec<Peer>, ChainError> {
-        self.query_as("channels", json!({ "peers": {} })).await
+        self.run_query(queries::ChannelPeers {}).await
     }
 
     /// Returns this chain's connection to the chain `peer`, proven.
@@ -64,12 +64,7 @@ impl ChainClient {
         let mut all = Vec::new();
         let mut from = 0u64;
         while all.len() < MAX_TRANSFERS {
-            let page: Vec<Transfer> = self
-                .query_as(
-                    "channels",
-                    json!({ "outbox": { "from": from.to_string() } }),
-                )
-                .await?;
+            let page: Vec<Transfer> = self.run_query(queries::ChannelOutbox { from }).await?;
             let Some(last) = page.last() else { break };
             from = last.id.saturating_add(1);
             all.extend(page);

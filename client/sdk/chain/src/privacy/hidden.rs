@@ -12,6 +12,7 @@ use serde_json::json;
 use wmall_base::random;
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::payments::Referenced;
+use wmall_chain_runtime::queries::{self, TypedQuery};
 use wmall_chain_runtime::shielded::{
     Act, HiddenNote, MAX_INPUTS, Move, NOTES, Output, POOLS, Pool, note_position,
 };
@@ -207,8 +208,10 @@ impl ChainClient {
             .await?;
         let mut from = 0u64;
         for _ in 0..MAX_PAGES {
-            let query = json!({ "notes": { "owner": owner, "from": from.to_string() } });
-            let page: Vec<HiddenNote> = crate::tables::query_at(&client, "shielded", query).await?;
+            let query = queries::HiddenNotes { owner, from };
+            let page: Vec<HiddenNote> =
+                crate::tables::query_at(&client, queries::HiddenNotes::MODULE, query.into_json())
+                    .await?;
             let Some(next) = page.last().and_then(|last| last.id.checked_add(1)) else {
                 break;
             };

@@ -10,11 +10,11 @@
 mod recover;
 
 use bincode::{Decode, Encode};
-use serde_json::json;
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::private::{
     COLLECTIONS, Collection, PrivateRecord, RECORDS, commitment, record_position,
 };
+use wmall_chain_runtime::queries;
 use wmall_client_light::ChainError;
 use wmall_client_store::{
     Client, ClientError, Download, FileKey, PutOptions, ReaderId, ReaderKey, Source,
@@ -188,9 +188,11 @@ impl ChainClient {
         collection: &Collection,
         after: Option<[u8; 32]>,
     ) -> Result<Vec<PrivateRecord>, ChainError> {
-        let query =
-            json!({ "records": { "collection": collection.number, "after": after.map(Hex) } });
-        let mut page: Vec<PrivateRecord> = self.query_as("private", query).await?;
+        let query = queries::PrivateRecords {
+            collection: collection.number,
+            after: after.map(wmall_chain_runtime::private::RecordId),
+        };
+        let mut page: Vec<PrivateRecord> = self.run_query(query).await?;
         page.retain(|record| Some(record.id) > after);
         Ok(page)
     }

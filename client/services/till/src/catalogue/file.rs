@@ -341,8 +341,8 @@ pub(super) fn read(
             }
             None => {
                 let stock = u64::from(row.stock.unwrap_or(0));
-                totals.variants = totals.variants + 1;
-                totals.stock = totals.stock + stock;
+                totals.variants += 1;
+                totals.stock += stock;
                 totals.stock_value = totals
                     .stock_value
                     .saturating_add(stock.saturating_mul(row.price.unwrap_or(0)));

@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::json;
 use wmall_chain_api::{ChainApiClient, Subject};
 use wmall_chain_runtime::members::Member;
+use wmall_chain_runtime::queries;
 use wmall_client::{ChainClient, ChainError};
 use wmall_proto::rpc::Condition;
 
@@ -56,9 +56,7 @@ async fn sources(chain: &ChainClient, scope: Scope) -> Result<Vec<Source>, Expor
     let mut all = vec![Source::Blocks];
     let mut from = 0;
     loop {
-        let page: Vec<Member> = chain
-            .query_as("members", json!({ "members": { "from": from } }))
-            .await?;
+        let page: Vec<Member> = chain.run_query(queries::Members { from }).await?;
         let Some(last) = page.last().filter(|last| last.id >= from) else {
             return Ok(all);
         };

@@ -1,11 +1,11 @@
 //! An account's balances and history.
 
-use serde_json::json;
 use wmall_chain_api::{ActivityFilter, ChainApiClient};
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::exchange::{Price, Rate};
 use wmall_chain_runtime::market::Book;
 use wmall_chain_runtime::point::BPS;
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_ledger::{AccountId, AssetId};
 use wmall_pages::{Block, Document, Field};
@@ -49,14 +49,16 @@ pub(crate) async fn balances(
         let worth = match names.program_of(asset).filter(|_| at < BALANCES) {
             _ if names.point() == Some(asset) => Some(holding.balance),
             _ if names.wmall() == Some(asset) => {
-                let book: Book = visit.query("market", json!({ "book": asset })).await?;
+                let book: Book = visit.query(queries::OrderBook { asset }).await?;
                 book.auctions.last().and_then(|last| {
                     Price::new(last.price, WMALL_DECIMALS, BPS).proceeds(holding.balance)
                 })
             }
             Some(program) => {
                 let rate: Option<Rate> = visit
-                    .query("exchange", json!({ "rate": program.merchant }))
+                    .query(queries::Rate {
+                        merchant: program.merchant,
+                    })
                     .await?;
                 rate.and_then(|rate| value(&rate, program, holding.balance))
             }

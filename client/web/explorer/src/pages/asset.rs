@@ -1,11 +1,11 @@
 //! Assets: their list, and each one's issuer, supply, rate history, deposit and coverage. POINT has its backing.
 
-use serde_json::json;
 use wmall_chain_api::{ActivityFilter, ChainApiClient, Feed, show_amount};
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::exchange::{Event, PRICE_DECIMALS, Price, Rate};
 use wmall_chain_runtime::point::BPS;
 use wmall_chain_runtime::points::Program;
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve::Backing;
 use wmall_chain_runtime::settlement::{Deposit, obstacle};
 use wmall_ledger::{AccountId, Receipt, decode};
@@ -41,7 +41,9 @@ pub(super) struct Market {
 impl Market {
     pub(super) async fn of(visit: &Visit<'_>, program: &Program) -> Result<Self> {
         let rate: Option<Rate> = visit
-            .query("exchange", json!({ "rate": program.merchant }))
+            .query(queries::Rate {
+                merchant: program.merchant,
+            })
             .await?;
         let supply = visit
             .names
@@ -53,7 +55,9 @@ impl Market {
             rate,
             liability,
             deposit: visit
-                .query("settlement", json!({ "deposit": program.merchant }))
+                .query(queries::Deposit {
+                    merchant: program.merchant,
+                })
                 .await?,
         })
     }

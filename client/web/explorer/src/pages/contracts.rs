@@ -1,9 +1,9 @@
 //! The members' contracts. Only its owner and auditors see a contract's keys.
 
-use serde_json::json;
 use wmall_chain_api::Hex;
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::contracts::{Contract, Slot, account_of};
+use wmall_chain_runtime::queries;
 use wmall_pages::{Block, Cell, Document};
 
 use crate::cells::{self, badge};
@@ -26,9 +26,7 @@ fn state(contract: &Contract) -> Cell {
 }
 
 async fn from(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
-    visit
-        .query("contracts", json!({ "contracts": { "from": id } }))
-        .await
+    visit.query(queries::Contracts { from: id }).await
 }
 
 pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -87,10 +85,11 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
         .and_then(|key| String::from_utf8(key).ok());
     let after = after.filter(|key| !key.is_empty());
     let slots: Vec<Slot> = visit
-        .query(
-            "contracts",
-            json!({ "slots": { "contract": id, "owner": one.owner, "after": after } }),
-        )
+        .query(queries::ContractSlots {
+            contract: id,
+            owner: one.owner,
+            after,
+        })
         .await?;
     let rows = slots
         .iter()

@@ -4,6 +4,7 @@ use serde_json::json;
 use wmall_chain_api::ChainApiClient;
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::members::Status;
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::settlement::Statement;
 use wmall_ledger::show_key;
 use wmall_pages::{Block, Cell, Document};
@@ -82,7 +83,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
         keys.iter().map(|key| [cells::words(show_key(key))]),
     );
     let needed = Block::Facts(vec![("signatures_needed", cells::count(threshold.into()))]);
-    let disputes: Vec<Statement> = visit.query("settlement", json!("disputes")).await?;
+    let disputes: Vec<Statement> = visit.query(queries::DisputedStatements {}).await?;
     let disputes = disputes.iter().map(
         |Statement {
              period,

@@ -1,8 +1,8 @@
 //! The search box: a height, transaction, address, symbol, merchant or reference.
 
-use serde_json::{Value, json};
 use wmall_chain_api::{ChainApiClient, Hex};
 use wmall_chain_runtime::Audience;
+use wmall_chain_runtime::queries;
 use wmall_ledger::{AccountId, BadAddress};
 use wmall_pages::{Block, Cell, Document};
 
@@ -59,26 +59,29 @@ async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
     }
     let mut found = Vec::new();
     for (sender, reference) in candidates {
-        for (module, query) in [
-            (
-                "payments",
-                json!({ "reference": { "sender": sender, "reference": reference } }),
-            ),
-            (
-                "points",
-                json!({ "entry": { "merchant": sender, "reference": reference } }),
-            ),
-        ] {
-            if let Some(Ok(id)) = visit.query::<Value>(module, query).await?["transaction"]
-                .as_str()
-                .map(str::parse::<Hex>)
-            {
-                found.push((
-                    "reference",
-                    tr!("{0} of {1}", reference, names.who(&sender)),
-                    format!("/transactions/{id}"),
-                ));
-            }
+        let payment = visit
+            .query(queries::PaymentReference {
+                sender,
+                reference: reference.into(),
+            })
+            .await?;
+        let entry = visit
+            .query(queries::TillEntry {
+                merchant: sender,
+                reference: reference.into(),
+            })
+            .await?;
+
+        let transactions = [
+            payment.map(|used| Hex::from(used.transaction)),
+            entry.map(|used| Hex::from(used.transaction)),
+        ];
+        for id in transactions.into_iter().flatten() {
+            found.push((
+                "reference",
+                tr!("{0} of {1}", reference, names.who(&sender)),
+                format!("/transactions/{id}"),
+            ));
         }
     }
     Ok(found)

@@ -1,6 +1,7 @@
 //! The wallet's first page, and its response to an explorer's challenge.
 
 use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::recovery::Protection;
 use wmall_mail::sign_challenge;
 use wmall_pages::{Block, Document};
@@ -56,7 +57,7 @@ pub(super) async fn page(
     ];
     // A validator of an earlier release does not know the query.
     let protection: Protection = visit
-        .query("recovery", serde_json::json!({ "protection": account }))
+        .query(queries::Protection { account })
         .await
         .unwrap_or_default();
     let warning = [

@@ -15,7 +15,7 @@ errors! {
         "the contract has no such method",
         "`wmall contract show` lists its methods";
     Disabled = 2403, "contract_disabled",
-        "the council has disabled the contract, or suspended its owner",
+        "the contract is stopped or disabled, or its owner is suspended",
         "ask the council for the reason";
     Rejected = 2404, "contract_rejected",
         "the contract rejected the call",

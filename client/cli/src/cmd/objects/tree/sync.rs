@@ -2,16 +2,15 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use wmall_client::PutOptions;
+use wmall_transfer::tree::{
+    Direction, Filter, Limit, PassResult, Pattern, Remote, SyncOptions, Transfer, check_source,
+};
 
-use super::filter::Filter;
-use super::job::{Job, Matches, Remote, Workers};
-use super::removals::Limit;
-use super::report::Report;
-use super::{Direction, check_source, pass, run, run_once, upload_job};
+use super::display::{print_summary, run_pass};
+use super::{parse_remote, run_once};
 use crate::cmd::context::Context;
 use crate::cmd::objects::transfer::AckArg;
 use crate::cmd::parse::{parse_bytes, parse_duration};
@@ -45,7 +44,7 @@ pub(crate) struct SyncArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    filter: Filter,
+    filter: FilterArgs,
     /// Keep running, and synchronise again after every --interval. Failed files are retried.
     #[arg(long, conflicts_with = "dry_run")]
     watch: bool,
@@ -58,6 +57,20 @@ pub(crate) struct SyncArgs {
     /// How many replicas or shards of each chunk must be on disk before an upload succeeds.
     #[arg(long, value_enum, default_value_t)]
     ack: AckArg,
+}
+
+/// The files that a command works on. Other files are neither copied nor removed.
+#[derive(Debug, clap::Args)]
+struct FilterArgs {
+    /// Synchronise only files that match this pattern, such as '*.era'. Can be repeated.
+    ///
+    /// A pattern without a slash matches a file or directory name at any depth. A pattern with a slash matches a
+    /// path from the top directory. `*` does not match a slash, and `**` matches any number of directories.
+    #[arg(long, value_name = "PATTERN")]
+    include: Vec<Pattern>,
+    /// Ignore files that match this pattern, on both sides. Can be repeated, and overrides --include.
+    #[arg(long, value_name = "PATTERN")]
+    exclude: Vec<Pattern>,
 }
 
 pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failure> {
@@ -79,59 +92,33 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     let chunk_size = args
         .chunk_size
         .map(|n| u32::try_from(n).unwrap_or(u32::MAX));
-    let options = PutOptions {
-        chunk_size,
-        ack: args.ack.into(),
-        ..PutOptions::default()
+    let options = SyncOptions {
+        direction,
+        filter: Filter {
+            include: args.filter.include,
+            exclude: args.filter.exclude,
+        },
+        put: PutOptions {
+            chunk_size,
+            ack: args.ack.into(),
+            ..PutOptions::default()
+        },
+        delete: args
+            .delete
+            .then(|| args.max_delete.unwrap_or(Limit::Default)),
+        markers: args.markers,
+        min_age: args.min_age,
+        purges_grown: args.purge_grown,
+        is_watched: args.watch,
+        dry_run: args.dry_run,
     };
-    let mut job = upload_job(context, directory, remote, options).await?;
-    job.filter = args.filter;
-    job.dry_run = args.dry_run;
-    job.matches = args.watch.then(Matches::default);
-    if args.purge_grown && !args.dry_run {
-        // An empty purge checks the scope.
-        let allowed = job
-            .client
-            .purge(job.remote.bucket.clone(), Vec::new())
-            .await;
-        allowed.map_err(|error| {
-            Failure::from(error).hint("--purge-grown needs the admin scope; nothing was copied")
-        })?;
-    }
-    job.markers = args.markers;
-    job.min_age = args.min_age;
-    job.purges_grown = args.purge_grown;
-    let delete = args
-        .delete
-        .then(|| args.max_delete.unwrap_or(Limit::Default));
-    let job = Arc::new(job);
-    if args.watch {
-        return watch(
-            context,
-            &job,
-            direction,
-            delete,
-            args.interval.max(MIN_INTERVAL),
-        )
-        .await;
-    }
-    run_once(context, &job, async |workers| {
-        reviewed_pass(&job, workers, direction, delete).await
-    })
-    .await
-}
+    let transfer = Transfer::sync(context.connect().await?, directory, remote, options).await?;
 
-/// Makes a pass, unless it could replace files with the older content of a restored cluster.
-async fn reviewed_pass(
-    job: &Arc<Job>,
-    workers: &mut Workers,
-    direction: Direction,
-    delete: Option<Limit>,
-) -> Result<(), Failure> {
-    if direction == Direction::Download && !job.dry_run {
-        job.client.check_reviewed().await?;
+    if args.watch {
+        watch(context, &transfer, args.interval.max(MIN_INTERVAL)).await
+    } else {
+        run_once(context, &transfer).await
     }
-    pass(job, workers, direction, delete).await
 }
 
 /// Decides which argument is the directory: the one that cannot be `BUCKET/PREFIX/`, or else, if
@@ -146,9 +133,9 @@ fn sides(
         .filter_map(|side| side.to_str())
         .find(|side| side.starts_with("s3://"))
     {
-        Remote::parse(url)?;
+        parse_remote(url)?;
     }
-    let remote = |side: &OsStr| side.to_str().and_then(|text| Remote::parse(text).ok());
+    let remote = |side: &OsStr| side.to_str().and_then(|text| parse_remote(text).ok());
     let unclear = |why: &str| {
         Failure::usage(format!("cannot tell the directory from the bucket: {why}")).hint(
             "write the directory as ./DIR or /DIR, and the other side as BUCKET/PREFIX/ or BUCKET/",
@@ -173,28 +160,17 @@ fn sides(
 
 /// Repeats the pass until the process is stopped. Prints a summary when something was copied or removed, or the
 /// failures differ from those of the previous pass.
-async fn watch(
-    context: &Context,
-    job: &Arc<Job>,
-    direction: Direction,
-    delete: Option<Limit>,
-    interval: Duration,
-) -> Result<(), Failure> {
+async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Result<(), Failure> {
     let mut failures = None;
     let mut error = None;
     loop {
         let begun = Instant::now();
-        job.matches.iter().for_each(Matches::start_pass);
-        let report = Report::new(context.format, false, context.quiet || failures.is_some());
-        let (summary, ended) = run(job, report, async |workers| {
-            if direction == Direction::Upload {
-                check_source(&job.directory)?;
-            }
-            reviewed_pass(job, workers, direction, delete).await
-        })
-        .await?;
+        let quiet = context.quiet || failures.is_some();
+        let PassResult { summary, ended } = run_pass(transfer, context.format, quiet).await?;
+        let ended = ended.map_err(Failure::from);
+
         if summary.has_changes() || failures.as_ref() != Some(&summary.problems()) {
-            summary.print(context, false)?;
+            print_summary(&summary, context, false)?;
         }
         let reason = ended
             .as_ref()

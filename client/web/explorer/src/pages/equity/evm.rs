@@ -1,7 +1,7 @@
 //! The ledger's side of the EVM bridge, and the stablecoin vaults.
 
-use serde_json::json;
 use wmall_chain_runtime::evm::Overview;
+use wmall_chain_runtime::queries;
 use wmall_pages::{Block, Cell, Document};
 
 use super::shares::start;
@@ -11,9 +11,7 @@ use crate::names::grouped;
 use crate::site::Visit;
 
 pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
-    let Overview { bridge, vaults, .. } = visit
-        .query("evm", json!({ "overview": { "at_ms": 0 } }))
-        .await?;
+    let Overview { bridge, vaults, .. } = visit.query(queries::EvmOverview { at_ms: 0 }).await?;
     let mut blocks = vec![Block::text("The contracts on the EVM chain are unaudited.")];
     match bridge.zip(visit.names.wmall()) {
         None => blocks.push(Block::text("This chain has no bridge to an EVM chain.")),

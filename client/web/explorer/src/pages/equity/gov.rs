@@ -5,6 +5,7 @@ use wmall_chain_runtime::decode_act;
 use wmall_chain_runtime::gov::{
     Association, Contender, PROPOSAL_PAGE, Poll, Proposal, Stage, VotingPower,
 };
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::wmall::Electorate;
 use wmall_ledger::show_key;
 use wmall_pages::{Block, Cell, Document};
@@ -68,7 +69,9 @@ async fn power(visit: &Visit<'_>) -> Result<Vec<Block>> {
             "Admitted members lock WMALL to vote. The weight is the square root of the amount.",
         )]);
     };
-    let VotingPower { lock, weight } = visit.query("gov", json!({ "power": member })).await?;
+    let VotingPower { lock, weight } = visit
+        .query(queries::VotingPower { member: *member })
+        .await?;
     let mut facts = vec![
         ("your_weight", count(weight)),
         ("locked", visit.names.amount_cell(asset, lock.locked)),
@@ -84,7 +87,7 @@ async fn power(visit: &Visit<'_>) -> Result<Vec<Block>> {
 }
 
 pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
-    let all: Association = visit.query("gov", json!("association")).await?;
+    let all: Association = visit.query(queries::Association {}).await?;
     let election = match &all.election {
         None => vec![Block::text(
             "The council has not handed its powers to the association.",
@@ -139,15 +142,13 @@ fn stage(proposal: &Proposal) -> Cell {
 }
 
 pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let all: Association = visit.query("gov", json!("association")).await?;
+    let all: Association = visit.query(queries::Association {}).await?;
     let before = query
         .optional::<u64>("before")?
         .unwrap_or(u64::MAX)
         .min(all.proposals + 1);
     let from = before.saturating_sub(PROPOSAL_PAGE as u64).max(1);
-    let page: Vec<Proposal> = visit
-        .query("gov", json!({ "proposals": { "from": from } }))
-        .await?;
+    let page: Vec<Proposal> = visit.query(queries::Proposals { from }).await?;
     let rows = page.iter().rev().filter(|one| one.id < before).map(|one| {
         let title = cells::words(&one.motion.title).link(format!("/proposals/{}", one.id));
         [
@@ -201,17 +202,13 @@ fn options(poll: &Poll) -> [Block; 2] {
 }
 
 pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
-    let page: Vec<Proposal> = visit
-        .query("gov", json!({ "proposals": { "from": id } }))
-        .await?;
+    let page: Vec<Proposal> = visit.query(queries::Proposals { from: id }).await?;
     let one = page
         .into_iter()
         .find(|one| one.id == id)
         .ok_or_else(|| not_found("there is no such proposal"))?;
     let polls: Vec<(u64, Poll)> = if visit.has_protocol_4() {
-        visit
-            .query("gov", json!({ "polls": { "from": id } }))
-            .await?
+        visit.query(queries::Polls { from: id }).await?
     } else {
         Vec::new()
     };
@@ -231,7 +228,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ),
     };
     let failure: Option<u16> = visit
-        .query("gov", json!({ "failure": id }))
+        .query(queries::ProposalFailure { proposal: id })
         .await
         .unwrap_or_default();
     let failure = failure.map(|code| {

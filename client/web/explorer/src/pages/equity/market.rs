@@ -3,6 +3,7 @@
 use serde_json::json;
 use wmall_chain_runtime::exchange::PRICE_DECIMALS;
 use wmall_chain_runtime::market::{Book, Level, Order, Side, TreasuryQuote};
+use wmall_chain_runtime::queries;
 use wmall_pages::{Block, Cell, Document, Plot, Shape};
 use wmall_runtime::clock::now_ms;
 
@@ -39,7 +40,9 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
     let Some(account) = visit.viewer.accounts.first() else {
         return Ok(Block::text("Sign in to see your orders."));
     };
-    let all: Vec<Order> = visit.query("market", json!({ "orders": account })).await?;
+    let all: Vec<Order> = visit
+        .query(queries::MarketOrders { account: *account })
+        .await?;
     let rows = all.iter().map(
         |Order {
              id,
@@ -82,10 +85,10 @@ async fn treasury(visit: &Visit<'_>) -> Result<Vec<Block>> {
         ("treasury_buys_at", Side::Sell),
     ] {
         let quote: TreasuryQuote = visit
-            .query(
-                "market",
-                json!({ "treasury": { "side": side, "at_ms": now_ms() } }),
-            )
+            .query(queries::TreasuryQuote {
+                side,
+                at_ms: now_ms(),
+            })
             .await?;
         facts.extend(
             quote
@@ -115,7 +118,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
     let asset = asset
         .filter(|asset| visit.is_traded(*asset))
         .ok_or_else(|| not_found("there is no market for this asset"))?;
-    let book: Book = visit.query("market", json!({ "book": asset })).await?;
+    let book: Book = visit.query(queries::OrderBook { asset }).await?;
     let key = names.key(asset);
     let price = |price: Option<u64>| price.map_or(Cell::new("–", json!(null)), price_cell);
     let figures = vec![

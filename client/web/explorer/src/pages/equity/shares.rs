@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use wmall_chain_runtime::equity::{Allocation, Overview, months_after};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::rewards::{self, Earnings};
 use wmall_chain_runtime::wmall::{ONE_WMALL, WMALL_SUPPLY};
 use wmall_pages::{Block, Cell, Document, Plot, Shape};
@@ -85,14 +86,12 @@ async fn earnings(visit: &Visit<'_>) -> Result<Vec<Block>> {
         )]);
     };
     let dividends: String = visit
-        .query(
-            "equity",
-            json!({ "dividends": { "account": account, "at_ms": now_ms() } }),
-        )
+        .query(queries::Dividends {
+            account: *account,
+            at_ms: now_ms(),
+        })
         .await?;
-    let earnings: Earnings = visit
-        .query("rewards", json!({ "earnings": account }))
-        .await?;
+    let earnings: Earnings = visit.query(queries::Earnings { account: *account }).await?;
     Ok(vec![
         Block::Figures(vec![
             (
@@ -112,7 +111,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         .as_ref()
         .ok_or_else(|| not_found("the council has not created WMALL"))?;
     let wmall = |units| visit.names.amount_cell(equity.asset, units);
-    let rewards: rewards::Overview = visit.query("rewards", json!("overview")).await?;
+    let rewards: rewards::Overview = visit.query(queries::RewardsOverview {}).await?;
     let supply = vec![
         ("supply", wmall(equity.supply)),
         ("earning", wmall(equity.earning)),

@@ -163,8 +163,8 @@ pub(crate) async fn charts(
                 });
             }
             days.entry(day).or_default().add(asset, &receipt);
-            read = read + 1;
-            events = events + receipt.events.len();
+            read += 1;
+            events += receipt.events.len();
         }
         let last_ms = page.entries.last().map_or(0, |last| last.time_ms);
         filter.before = page.next.filter(|_| last_ms >= start);

@@ -1,10 +1,10 @@
 //! A merchant's own pages: its figures, its staff and its statements.
 
-use serde_json::json;
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::members::{Right, Staff};
 use wmall_chain_runtime::points::Program;
-use wmall_chain_runtime::settlement::{Deposit, Liability, Line, Period, Statement};
+use wmall_chain_runtime::queries;
+use wmall_chain_runtime::settlement::{Deposit, Liability, Period, Statement};
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
@@ -119,10 +119,10 @@ pub(crate) async fn overview(
 
 pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
     let program = program(visit, &merchant)?;
-    let query = json!({ "all_staff": merchant });
-    let all: Vec<Staff> = match crate::names::query_if_known(&visit.rpc, "members", query).await? {
+    let query = queries::AllStaff { merchant };
+    let all: Vec<Staff> = match crate::names::query_if_known(&visit.rpc, query).await? {
         Some(all) => all,
-        None => visit.query("members", json!({ "staff": merchant })).await?,
+        None => visit.query(queries::Staff { merchant }).await?,
     };
 
     let rows = all.iter().map(|staff| {
@@ -203,20 +203,15 @@ pub(crate) async fn statements(
 ) -> Result<Document> {
     let program = program(visit, &merchant)?;
     let page = start(visit, &merchant, word("Statements"));
-    let deposit: Option<Deposit> = visit
-        .query("settlement", json!({ "deposit": merchant }))
-        .await?;
+    let deposit: Option<Deposit> = visit.query(queries::Deposit { merchant }).await?;
     let Some(Deposit { mut open, .. }) = deposit else {
         return Ok(page.section(
             "",
             [Block::text("The merchant has not paid its deposit yet.")],
         ));
     };
-    open.lines.extend(
-        visit
-            .query::<Vec<Line>>("settlement", json!({ "sales": merchant }))
-            .await?,
-    );
+    open.lines
+        .extend(visit.query(queries::Sales { merchant }).await?);
     let before = query
         .optional::<u32>("before")?
         .unwrap_or(u32::MAX)
@@ -224,10 +219,10 @@ pub(crate) async fn statements(
     let first = before.saturating_sub(ROWS as u32).max(1);
     let path = format!("/merchants/{}/statements", merchant.address());
     let closed: Vec<Statement> = visit
-        .query(
-            "settlement",
-            json!({ "statements": { "merchant": merchant, "from": first } }),
-        )
+        .query(queries::Statements {
+            merchant,
+            from: first,
+        })
         .await?;
     let rows = closed
         .iter()
@@ -264,7 +259,10 @@ pub(crate) async fn statements(
     let points = movements(
         visit,
         &merchant,
-        json!({ "liability": { "merchant": merchant, "at_ms": now_ms() } }),
+        queries::Liability {
+            merchant,
+            at_ms: now_ms(),
+        },
     )
     .await;
     let facts = Block::Facts(vec![
@@ -291,14 +289,14 @@ pub(crate) async fn closed(
 ) -> Result<Statement> {
     let found = if visit.viewer.may_see(Audience::Account(merchant)) {
         visit
-            .query::<Vec<Statement>>(
-                "settlement",
-                json!({ "statements": { "merchant": merchant, "from": period } }),
-            )
+            .query(queries::Statements {
+                merchant,
+                from: period,
+            })
             .await?
     } else {
         visit.require(Audience::Governance)?;
-        visit.query("settlement", json!("disputes")).await?
+        visit.query(queries::DisputedStatements {}).await?
     };
     let found = found
         .into_iter()
@@ -318,7 +316,7 @@ pub(crate) async fn statement(
     let points = movements(
         visit,
         &merchant,
-        json!({ "closed_liability": { "merchant": merchant, "period": period } }),
+        queries::ClosedLiability { merchant, period },
     )
     .await;
     let address = merchant.address();
@@ -378,8 +376,12 @@ pub(crate) async fn statement(
 }
 
 /// Returns a statement's movements of points. Arbiters, and chains before protocol 4, get an empty table.
-async fn movements(visit: &Visit<'_>, merchant: &AccountId, query: serde_json::Value) -> Block {
-    let owed: Option<Liability> = visit.query("settlement", query).await.unwrap_or_default();
+async fn movements(
+    visit: &Visit<'_>,
+    merchant: &AccountId,
+    query: impl queries::TypedQuery<Response = Option<Liability>>,
+) -> Block {
+    let owed: Option<Liability> = visit.query(query).await.unwrap_or_default();
     let rows = owed
         .filter(|_| visit.viewer.may_see(Audience::Account(*merchant)))
         .into_iter()

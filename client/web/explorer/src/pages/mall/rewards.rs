@@ -1,8 +1,8 @@
 //! The campaign of rewards in WMALL, and an account's invitations and monthly statements.
 
-use serde_json::json;
 use wmall_chain_runtime::Audience;
-use wmall_chain_runtime::growth::{Contributor, GrowthOverview, Pool, Query};
+use wmall_chain_runtime::growth::{Contributor, GrowthOverview, Pool};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
@@ -27,9 +27,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let mut page = start(visit, "Invitations and rewards");
     if let Some(account) = query.optional("account")?.or(own) {
         visit.require(Audience::Account(account))?;
-        let found: Contributor = visit
-            .query("growth", json!(Query::Account(account)))
-            .await?;
+        let found: Contributor = visit.query(queries::Contributor { account }).await?;
         let invitation = match visit.site.service.get() {
             Some(service) => cells::id(service.invitation(&account)),
             None if visit.can_sign => cells::id(account.address()),
@@ -88,7 +86,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             );
     }
     let found: GrowthOverview = visit
-        .query("growth", json!(Query::Overview { at_ms: now_ms() }))
+        .query(queries::GrowthOverview { at_ms: now_ms() })
         .await?;
     let rows = [
         (Pool::Community, found.community),

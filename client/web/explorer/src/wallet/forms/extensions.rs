@@ -1,8 +1,8 @@
 //! Forms for contracts and for the EVM chain.
 
-use serde_json::json;
 use wmall_chain_runtime::contracts::{Call, Funds};
 use wmall_chain_runtime::evm::{self, Overview, withdrawal_reference};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::reserve;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_pages::Field;
@@ -99,10 +99,7 @@ pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
-    let all: Overview = form
-        .visit
-        .query("evm", json!({ "overview": { "at_ms": 0 } }))
-        .await?;
+    let all: Overview = form.visit.query(queries::EvmOverview { at_ms: 0 }).await?;
     let gateways = all.vaults.iter().map(|vault| {
         (
             vault.gateway.address(),

@@ -1,10 +1,10 @@
 //! Forms for merchants' points, POINT and settlement.
 
-use serde_json::json;
 use wmall_chain_api::MemberSecret;
 use wmall_chain_runtime::members::{self, Right, Role};
 use wmall_chain_runtime::point::POINT;
 use wmall_chain_runtime::points::{self, Change, Customer, Entry, MemberId, Program};
+use wmall_chain_runtime::queries;
 use wmall_chain_runtime::{Audience, exchange, reserve, settlement};
 use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 use wmall_ledger::{AccountId, AssetId};
@@ -248,11 +248,12 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
         .transpose()?;
     let sale: String = sale.get()?;
     if units.is_none() {
-        let query = json!({ "entry": { "merchant": merchant, "reference": sale } });
-        let award = form.chain.query("points", query).await?;
-        let left = award["reversible"]
-            .as_str()
-            .and_then(|units| units.parse().ok());
+        let query = queries::TillEntry {
+            merchant,
+            reference: sale.clone(),
+        };
+        let award = form.chain.run_query(query).await?;
+        let left = award.and_then(|award| award.reversible);
         form.facts.extend(left.map(|left| {
             (
                 "points",

@@ -10,9 +10,9 @@ use wmall_proto::{ErrorCode, ObjectName};
 
 use super::job::{Job, Remote, Workers};
 use super::report::{Outcome, Report};
-use crate::exit::Failure;
+use crate::error::TransferError;
 
-pub(crate) const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
+pub const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
 
 /// Returns a number that grows with the time of a version's removal. With versioning, its own number is the time of its write,
 /// in microseconds.
@@ -44,7 +44,7 @@ impl<'a> Versions<'a> {
         }
     }
 
-    pub(super) async fn peek(&mut self) -> Result<Option<&TrashEntry>, Failure> {
+    pub(super) async fn peek(&mut self) -> Result<Option<&TrashEntry>, TransferError> {
         let Remote { bucket, prefix } = &self.job.remote;
         while self.page.is_empty() && self.more {
             let (page, more) = self
@@ -62,7 +62,7 @@ impl<'a> Versions<'a> {
     }
 
     /// Returns the next version, with its name below the prefix.
-    pub(super) async fn next(&mut self) -> Result<Option<(String, TrashEntry)>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<(String, TrashEntry)>, TransferError> {
         self.peek().await?;
         let below = |entry: &TrashEntry| {
             entry
@@ -78,7 +78,7 @@ impl<'a> Versions<'a> {
     }
 
     /// Returns the version of the next name that was removed last.
-    async fn next_newest(&mut self) -> Result<Option<(String, TrashEntry)>, Failure> {
+    async fn next_newest(&mut self) -> Result<Option<(String, TrashEntry)>, TransferError> {
         let Some((name, mut newest)) = self.next().await? else {
             return Ok(None);
         };
@@ -102,7 +102,7 @@ pub(super) async fn restore_all(
     job: &Arc<Job>,
     mut versions: Versions<'_>,
     workers: &mut Workers,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     while let Some((name, entry)) = versions.next_newest().await? {
         // Without a range, the metadata nodes choose the version, as they do for a single name.
         let version = (versions.range != ALL_VERSIONS).then_some(entry.version);
@@ -120,7 +120,7 @@ async fn restore(
     name: String,
     object: ObjectName,
     version: Option<u64>,
-) -> Result<Outcome, Failure> {
+) -> Result<Outcome, TransferError> {
     if job.dry_run {
         return Ok(job
             .chunk_size_of(&name)
@@ -141,7 +141,7 @@ pub(super) async fn purge_all(
     job: &Job,
     mut versions: Versions<'_>,
     report: &Report,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     let purge = async |list| {
         if job.dry_run {
             Ok(())
@@ -172,7 +172,9 @@ pub(super) async fn purge_all(
             };
             report.record(
                 name,
-                purged.map(|()| Outcome::Removed).map_err(Failure::from),
+                purged
+                    .map(|()| Outcome::Removed)
+                    .map_err(TransferError::from),
             );
         }
     }
@@ -180,7 +182,10 @@ pub(super) async fn purge_all(
 }
 
 /// Returns the command that restores the objects that a run has removed, unless they have expired.
-pub(super) async fn undo_command(job: &Job, report: &Report) -> Result<Option<String>, Failure> {
+pub(super) async fn undo_command(
+    job: &Job,
+    report: &Report,
+) -> Result<Option<String>, TransferError> {
     let mut versions = Versions::new(job, ALL_VERSIONS);
     let mut first = u64::MAX;
     let mut last = None;

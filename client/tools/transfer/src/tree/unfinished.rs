@@ -6,10 +6,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use wmall_proto::ErrorCode;
+
 use super::content::Stamp;
 use super::job::Job;
 use super::report::Outcome;
-use crate::exit::Failure;
+use crate::error::TransferError;
 
 /// Default of `--min-age` for `--watch` in a bucket with retention.
 const RETAINED_MIN_AGE: Duration = Duration::from_secs(600);
@@ -37,7 +39,7 @@ fn open_for_writing() -> HashSet<PathBuf> {
 }
 
 impl Unfinished {
-    pub(super) async fn of(job: &Job) -> Result<Self, Failure> {
+    pub(super) async fn of(job: &Job) -> Result<Self, TransferError> {
         let is_retained = job.client.is_protected(&job.remote.bucket).await?;
         let default = if is_retained && job.matches.is_some() {
             RETAINED_MIN_AGE
@@ -58,7 +60,7 @@ impl Unfinished {
         job: &Job,
         path: &Path,
         stamp: Stamp,
-    ) -> Option<Result<Outcome, Failure>> {
+    ) -> Option<Result<Outcome, TransferError>> {
         if stamp.age() < self.min_age {
             return Some(Ok(Outcome::Unstored("it is younger than --min-age")));
         }
@@ -77,8 +79,7 @@ impl Unfinished {
                 .ok();
         }
         written.as_ref()?.1.contains(&path.canonicalize().ok()?).then(|| {
-            Err(Failure::check(
-                "changed",
+            Err(TransferError::new(ErrorCode::Changed,
                 "a process has it open for writing, and retention would lock its present content",
             )
             .hint("run again when the file is closed, or rely on its age with `wmall sync --min-age`"))

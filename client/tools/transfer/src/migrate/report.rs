@@ -8,68 +8,96 @@ use serde::Serialize;
 use wmall_proto::{BucketName, FileId, ObjectName};
 
 use super::snapshot::{Snapshot, is_pinned};
-use crate::exit::Failure;
-use crate::output::bytes;
+use crate::error::{TransferCode, TransferError};
 
 /// A run stops after this many problems.
 const MAX_PROBLEMS: u64 = 100;
 
+/// What a running migration tells its caller.
+pub enum MigrationEvent {
+    /// A difference between the clusters that does not stop the migration.
+    Warning(String),
+    /// A problem that keeps the migration from finishing.
+    Problem(String),
+    /// A file or object that was left out, as the operator has allowed.
+    Skipped(String),
+    /// Copying starts. The files have this total size.
+    Copying { bytes: u64 },
+    /// One more file of this size is done.
+    Copied { bytes: u64 },
+    /// All files are copied, and their names are imported next.
+    Importing,
+}
+
 /// The content of the old cluster, and what this run did with it.
 #[derive(Default, Serialize, JsonSchema)]
 #[schemars(rename = "Migration")]
-pub(crate) struct Report {
+pub struct MigrationSummary {
     /// Whether the migration has finished. False for a dry run.
-    pub(super) complete: bool,
-    pools: u64,
-    buckets: u64,
-    users: u64,
-    files: u64,
+    pub complete: bool,
+    pub pools: u64,
+    pub buckets: u64,
+    pub users: u64,
+    pub files: u64,
     /// Total size of the files in bytes, counted once per pool that stores them.
-    pub(super) bytes: u64,
-    objects: u64,
+    pub bytes: u64,
+    pub objects: u64,
     /// Number of removed objects that can still be restored.
-    removed_objects: u64,
-    pins: u64,
+    pub removed_objects: u64,
+    pub pins: u64,
     /// Bytes that this run transferred. The rest were already in the new cluster.
-    pub(super) copied_bytes: u64,
+    pub copied_bytes: u64,
     /// Number of files that `--skip-unreadable` left out.
-    skipped_files: u64,
+    pub skipped_files: u64,
+}
+
+/// The summary and the problems of a running migration.
+pub(super) struct Report<'a> {
+    pub(super) summary: MigrationSummary,
+    on_event: &'a mut dyn FnMut(MigrationEvent),
     /// Files that the operator allows to be skipped. Each is listed explicitly, so that an outage cannot
     /// cause healthy files to be omitted.
-    #[serde(skip)]
     may_skip: Vec<FileId>,
-    #[serde(skip)]
     problems: u64,
     /// Number of objects in each bucket that were omitted because their file was not copied.
-    #[serde(skip)]
     pub(super) omitted: BTreeMap<BucketName, u64>,
 }
 
-impl Report {
+impl<'a> Report<'a> {
     pub(super) fn count(
         snapshot: &Snapshot,
         now_ms: u64,
         may_skip: Vec<FileId>,
+        on_event: &'a mut dyn FnMut(MigrationEvent),
     ) -> io::Result<Self> {
         let buckets = snapshot.buckets()?;
-        let mut report = Self {
+        let mut summary = MigrationSummary {
             pools: snapshot.pools()?.len() as u64,
             buckets: buckets.len() as u64,
             users: snapshot.users()?.len() as u64,
             objects: buckets.iter().map(|bucket| bucket.objects).sum(),
-            may_skip,
-            ..Self::default()
+            ..MigrationSummary::default()
         };
         for file in snapshot.files()? {
             let file = file?;
-            report.files += 1;
-            report.bytes += file.size * file.pools.len() as u64;
-            report.pins += u64::from(is_pinned(file.pin, now_ms));
+            summary.files += 1;
+            summary.bytes += file.size * file.pools.len() as u64;
+            summary.pins += u64::from(is_pinned(file.pin, now_ms));
         }
         for removed in snapshot.removed()? {
-            report.removed_objects += u64::from(removed?.2.due_ms > now_ms);
+            summary.removed_objects += u64::from(removed?.2.due_ms > now_ms);
         }
-        Ok(report)
+        Ok(Self {
+            summary,
+            on_event,
+            may_skip,
+            problems: 0,
+            omitted: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn emit(&mut self, event: MigrationEvent) {
+        (self.on_event)(event);
     }
 
     /// Returns whether files may be skipped, in which case the new cluster may have fewer objects than the
@@ -78,9 +106,9 @@ impl Report {
         !self.may_skip.is_empty()
     }
 
-    /// Prints a problem that keeps the migration from finishing. The run continues, to find the others.
-    pub(super) fn conflict(&mut self, problem: String) -> Result<(), Failure> {
-        eprintln!("problem: {problem}");
+    /// Reports a problem that keeps the migration from finishing. The run continues, to find the others.
+    pub(super) fn conflict(&mut self, problem: String) -> Result<(), TransferError> {
+        self.emit(MigrationEvent::Problem(problem));
         self.problems += 1;
         if self.problems < MAX_PROBLEMS {
             Ok(())
@@ -89,15 +117,15 @@ impl Report {
         }
     }
 
-    pub(super) fn unreadable_file(&mut self, file: FileId, why: &str) -> Result<(), Failure> {
+    pub(super) fn unreadable_file(&mut self, file: FileId, why: &str) -> Result<(), TransferError> {
         if !self.may_skip.contains(&file) {
             return self.conflict(format!(
                 "the old cluster cannot read {file}: {why} (if the file is permanently lost, add \
                  --skip-unreadable {file})"
             ));
         }
-        eprintln!("skipped file {file}: {why}");
-        self.skipped_files += 1;
+        self.emit(MigrationEvent::Skipped(format!("file {file}: {why}")));
+        self.summary.skipped_files += 1;
         Ok(())
     }
 
@@ -106,9 +134,9 @@ impl Report {
         bucket: BucketName,
         name: &ObjectName,
         file: FileId,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), TransferError> {
         if self.may_skip.contains(&file) {
-            eprintln!("skipped object {bucket}/{name}");
+            self.emit(MigrationEvent::Skipped(format!("object {bucket}/{name}")));
         } else {
             self.conflict(format!("the file of {bucket}/{name} was not copied"))?;
         }
@@ -117,7 +145,7 @@ impl Report {
     }
 
     /// Fails if any problem has been reported.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    pub(super) fn check(&self) -> Result<(), TransferError> {
         if self.problems == 0 {
             return Ok(());
         }
@@ -125,41 +153,9 @@ impl Report {
             "the migration is not finished; problems listed above: {}",
             self.problems
         );
-        Err(Failure::check("migration_incomplete", reason).hint(
+        Err(TransferError::new(TransferCode::MigrationIncomplete, reason).hint(
             "check `wmall health` on the old cluster, resolve the problems and run the same command again; \
              if an earlier run completed, there is nothing to do",
         ))
-    }
-
-    pub(super) fn describe(&self) -> String {
-        let outcome = match (self.complete, self.skipped_files) {
-            (false, _) => "dry run: nothing was changed".into(),
-            (true, 0) => "the migration is complete, and every file was verified".into(),
-            (true, skipped) => {
-                format!(
-                    "the migration is complete, except for {skipped} unreadable files that were skipped"
-                )
-            }
-        };
-        let rows = [
-            ("pools", self.pools.to_string()),
-            ("buckets", self.buckets.to_string()),
-            ("users", self.users.to_string()),
-            (
-                "files",
-                format!(
-                    "{} ({}; {} copied in this run)",
-                    self.files,
-                    bytes(self.bytes),
-                    bytes(self.copied_bytes)
-                ),
-            ),
-            ("objects", self.objects.to_string()),
-            ("removed objects", self.removed_objects.to_string()),
-            ("pins", self.pins.to_string()),
-        ];
-        rows.map(|(what, count)| format!("{what:<17}{count}\n"))
-            .concat()
-            + &outcome
     }
 }

@@ -1,4 +1,4 @@
-//! `wmall migrate`: copies a running cluster of the first release (format 1) into a current one.
+//! Copies a running cluster of the first release (format 1) into a current one.
 //!
 //! 1. A metadata snapshot of the old cluster lists its content.
 //! 2. Every file is streamed into a staging bucket, one per pool, and read back.
@@ -27,38 +27,30 @@ use wmall_proto::ids::to_hex;
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::release::IMPORTS;
 use wmall_proto::rpc::Condition;
-use wmall_proto::{BucketName, PoolName};
+use wmall_proto::{BucketName, ErrorCode, FileId, PoolName};
 use wmall_runtime::ScratchFolder;
 use wmall_runtime::clock::now_ms;
 
-use crate::cmd::context::Context;
-use crate::exit::Failure;
-use crate::progress::Shown;
+use crate::error::TransferError;
 use copy::Copied;
+use report::Report;
 use snapshot::{OldBucket, OldFile, OldPool, Snapshot};
 use source::{OldCluster, unreadable};
 use tasks::for_each;
 
-pub(crate) use self::report::Report;
+pub use report::{MigrationEvent, MigrationSummary};
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct MigrateArgs {
-    /// Path of the `wmall` binary that the old cluster runs.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) old_binary: PathBuf,
-    /// An admin's client.toml for the old cluster. The new cluster is the one given by --config.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) old_config: PathBuf,
-    /// How many files to copy concurrently, 1 to 64.
-    #[arg(long, default_value_t = 4, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
-    pub(crate) jobs: u8,
-    /// Report what would be migrated, and change nothing.
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-    /// Skip the file with this CID, and the objects that refer to it, if the old cluster cannot read it.
-    /// Repeatable.
-    #[arg(long, value_name = "CID")]
-    pub(crate) skip_unreadable: Vec<wmall_proto::FileId>,
+/// The options of [`migrate`].
+pub struct MigrationOptions {
+    /// The `wmall` binary that the old cluster runs.
+    pub old_binary: PathBuf,
+    /// An admin's client configuration for the old cluster.
+    pub old_config: PathBuf,
+    /// Number of files to copy concurrently.
+    pub jobs: usize,
+    pub dry_run: bool,
+    /// Files to skip if the old cluster cannot read them.
+    pub skip_unreadable: Vec<FileId>,
 }
 
 /// Maximum amount by which the old cluster's clock may be ahead of this machine's, in milliseconds.
@@ -74,27 +66,31 @@ struct Migration {
     staging: BTreeMap<u16, BucketName>,
 }
 
-pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Failure> {
+/// Copies the old cluster into the cluster of `client`, or resumes an earlier run.
+pub async fn migrate(
+    client: Client,
+    options: MigrationOptions,
+    on_event: &mut dyn FnMut(MigrationEvent),
+) -> Result<MigrationSummary, TransferError> {
     let scratch = ScratchFolder::beside(&std::env::temp_dir().join("wmall-migrate"));
-    let scratch = scratch.map_err(|e| Failure::local("cannot create a temporary directory", &e))?;
+    let scratch =
+        scratch.map_err(|e| TransferError::local("cannot create a temporary directory", &e))?;
     let old = OldCluster {
-        binary: args.old_binary.clone(),
-        config: args.old_config.clone(),
+        binary: options.old_binary,
+        config: options.old_config,
     };
     let snapshot = old.snapshot(&scratch.path().join("before")).await?;
-    let mut report =
-        Report::count(&snapshot, now_ms(), args.skip_unreadable.clone()).map_err(unreadable)?;
-    let migration = Migration::new(old, context.connect().await?, snapshot)?;
+    let mut report = Report::count(&snapshot, now_ms(), options.skip_unreadable, on_event)
+        .map_err(unreadable)?;
+    let migration = Migration::new(old, client, snapshot)?;
     let Migration {
         old, new, snapshot, ..
     } = &migration;
     migration.check_target(&mut report).await?;
-    warn_of_derived_files(snapshot)?;
-    if !args.dry_run {
+    warn_of_derived_files(snapshot, &mut report)?;
+    if !options.dry_run {
         migration.create_pools_and_buckets().await?;
-        migration
-            .copy_files(context, args.jobs.into(), &mut report)
-            .await?;
+        migration.copy_files(options.jobs, &mut report).await?;
         let advice = "stop all writes to the old cluster and run the same command again; files that were already \
              copied are skipped";
         check_unchanged(
@@ -102,7 +98,7 @@ pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Fai
             old.snapshot(&scratch.path().join("copied")).await?,
             advice,
         )?;
-        context.confirm("importing objects, removed objects and pins");
+        report.emit(MigrationEvent::Importing);
         references::import_removed(new, snapshot, now_ms()).await?;
         references::import_objects(new, snapshot, &mut report).await?;
         references::import_pins(new, snapshot, now_ms()).await?;
@@ -116,21 +112,21 @@ pub(crate) async fn run(context: &Context, args: &MigrateArgs) -> Result<(), Fai
         migration.check_counts(&mut report).await?;
         migration.apply_rules().await?;
         migration.remove_staging().await?;
-        report.complete = true;
+        report.summary.complete = true;
     }
-    new.close().await;
-    context.format.print(&report, Report::describe)
+
+    Ok(report.summary)
 }
 
-fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(), Failure> {
+fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(), TransferError> {
     let cutoff_ms = now_ms() + CLOCK_SLACK_MS;
     if before.digest(cutoff_ms).map_err(unreadable)?
         == after.digest(cutoff_ms).map_err(unreadable)?
     {
         return Ok(());
     }
-    Err(Failure::check(
-        "changed",
+    Err(TransferError::new(
+        ErrorCode::Changed,
         "the migration is not finished, because the old cluster changed while it was being copied",
     )
     .hint(advice))
@@ -138,19 +134,21 @@ fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(
 
 /// Warns if the old cluster's metadata was rebuilt. After a rebuild, the first release also served every
 /// chunk as a file, and there is no record of which ones were really uploaded as files.
-fn warn_of_derived_files(snapshot: &Snapshot) -> Result<(), Failure> {
+fn warn_of_derived_files(
+    snapshot: &Snapshot,
+    report: &mut Report<'_>,
+) -> Result<(), TransferError> {
     let count = snapshot.derived_files().map_err(unreadable)?;
     if count > 0 {
-        eprintln!(
-            "warning: the old cluster's metadata was rebuilt, so it serves {count} chunks of other files under CIDs of \
+        report.emit(MigrationEvent::Warning(format!("the old cluster's metadata was rebuilt, so it serves {count} chunks of other files under CIDs of \
              their own; those CIDs are not migrated unless you `get` and `put` them"
-        );
+        )));
     }
     Ok(())
 }
 
 impl Migration {
-    fn new(old: OldCluster, new: Client, snapshot: Snapshot) -> Result<Self, Failure> {
+    fn new(old: OldCluster, new: Client, snapshot: Snapshot) -> Result<Self, TransferError> {
         let pools = snapshot.pools().map_err(unreadable)?;
         let buckets = snapshot.buckets().map_err(unreadable)?;
         let mut staging = BTreeMap::new();
@@ -160,7 +158,7 @@ impl Migration {
                 to_hex(&snapshot.cluster[..8]),
                 pool.id
             ));
-            staging.insert(pool.id, name.map_err(Failure::usage)?);
+            staging.insert(pool.id, name.map_err(TransferError::usage)?);
         }
         Ok(Self {
             old: Arc::new(old),
@@ -172,21 +170,21 @@ impl Migration {
         })
     }
 
-    fn pool_name(&self, id: u16) -> Result<&PoolName, Failure> {
+    fn pool_name(&self, id: u16) -> Result<&PoolName, TransferError> {
         let pool = self
             .pools
             .iter()
             .find(|pool| pool.id == id)
             .map(|pool| &pool.name);
         pool.ok_or_else(|| {
-            Failure::check(
-                "corrupt",
+            TransferError::new(
+                ErrorCode::Corrupt,
                 format!("the old cluster's snapshot lacks pool {id}"),
             )
         })
     }
 
-    async fn new_buckets(&self) -> Result<BTreeMap<BucketName, Bucket>, Failure> {
+    async fn new_buckets(&self) -> Result<BTreeMap<BucketName, Bucket>, TransferError> {
         Ok(self
             .new
             .buckets()
@@ -198,7 +196,7 @@ impl Migration {
 
     /// Rejects a new cluster whose feature level is too low, or whose existing buckets or users conflict with
     /// the old cluster's.
-    async fn check_target(&self, report: &mut Report) -> Result<(), Failure> {
+    async fn check_target(&self, report: &mut Report<'_>) -> Result<(), TransferError> {
         let mut status = self.new.status().await?;
         // A cluster that has just been created is at level 0 until its first leader has set one.
         for _ in 0..100 {
@@ -213,21 +211,23 @@ impl Migration {
                 "the new cluster is at feature level {}, but migration needs level {IMPORTS}",
                 status.feature_level
             );
-            return Err(Failure::check("unsupported", reason).hint("`wmall upgrade finalize`"));
+            return Err(
+                TransferError::new(ErrorCode::Unsupported, reason).hint("`wmall upgrade finalize`")
+            );
         }
         for old in &self.pools {
             if let Some(new) = status.pools.iter().find(|new| {
                 new.name == old.name && (new.scheme, new.pg_bits) != (old.scheme, old.pg_bits)
             }) {
-                eprintln!(
-                    "warning: pool {} already exists in the new cluster and stays {} with {} placement \
+                report.emit(MigrationEvent::Warning(format!(
+                    "pool {} already exists in the new cluster and stays {} with {} placement \
                      groups; in the old cluster it is {} with {}",
                     old.name,
                     new.scheme,
                     1u64 << new.pg_bits,
                     old.scheme,
                     1u64 << old.pg_bits
-                );
+                )));
             }
         }
         let existing = self.new_buckets().await?;
@@ -282,7 +282,7 @@ impl Migration {
         report.check()
     }
 
-    async fn create_pools_and_buckets(&self) -> Result<(), Failure> {
+    async fn create_pools_and_buckets(&self) -> Result<(), TransferError> {
         let existing = self.new.pools().await?;
         for pool in self
             .pools
@@ -297,7 +297,7 @@ impl Migration {
                         "add data nodes, or create the pool {} yourself with another scheme",
                         pool.name
                     );
-                    Failure::from(error).hint(hint)
+                    TransferError::from(error).hint(hint)
                 })?;
         }
         let existing = self.new_buckets().await?;
@@ -324,15 +324,11 @@ impl Migration {
         Ok(())
     }
 
-    async fn copy_files(
-        &self,
-        context: &Context,
-        jobs: usize,
-        report: &mut Report,
-    ) -> Result<(), Failure> {
-        let shown = Shown::new("migrate", report.bytes, true, context.quiet);
-        let progress = shown.callback();
-        let mut done = 0;
+    async fn copy_files(&self, jobs: usize, report: &mut Report<'_>) -> Result<(), TransferError> {
+        report.emit(MigrationEvent::Copying {
+            bytes: report.summary.bytes,
+        });
+
         let start = |file: OldFile| {
             let old = self.old.clone();
             let new = self.new.clone();
@@ -350,11 +346,12 @@ impl Migration {
             }
         };
         let finish = |(file, outcomes): (OldFile, Vec<Copied>)| {
-            done += file.size * file.pools.len() as u64;
-            progress(done);
+            report.emit(MigrationEvent::Copied {
+                bytes: file.size * file.pools.len() as u64,
+            });
             for outcome in outcomes {
                 match outcome {
-                    Copied::New(bytes) => report.copied_bytes += bytes,
+                    Copied::New(bytes) => report.summary.copied_bytes += bytes,
                     // A file that a user removed, rather than one that expired, is detected by the second
                     // snapshot.
                     Copied::Present | Copied::Expired => {}
@@ -374,7 +371,7 @@ impl Migration {
 
     /// Compares each bucket's object count with the old cluster's. All old objects have been imported by now,
     /// so a higher count means that the bucket also contains other objects.
-    async fn check_counts(&self, report: &mut Report) -> Result<(), Failure> {
+    async fn check_counts(&self, report: &mut Report<'_>) -> Result<(), TransferError> {
         let found = self.new_buckets().await?;
         for OldBucket { name, objects, .. } in &self.buckets {
             let expected = objects.saturating_sub(report.omitted.get(name).copied().unwrap_or(0));
@@ -389,7 +386,7 @@ impl Migration {
         report.check()
     }
 
-    async fn apply_rules(&self) -> Result<(), Failure> {
+    async fn apply_rules(&self) -> Result<(), TransferError> {
         for user in self.snapshot.users().map_err(unreadable)? {
             self.new.set_scopes(user).await?;
         }
@@ -405,7 +402,7 @@ impl Migration {
         Ok(())
     }
 
-    async fn remove_staging(&self) -> Result<(), Failure> {
+    async fn remove_staging(&self) -> Result<(), TransferError> {
         for bucket in self.staging.values() {
             let mut more = true;
             while more {

@@ -11,7 +11,7 @@ use super::report::Report;
 use super::snapshot::{Named, Snapshot, is_pinned};
 use super::source::unreadable;
 use super::tasks::for_each;
-use crate::exit::Failure;
+use crate::error::TransferError;
 
 /// Number of concurrent imports. The leader commits imports that arrive together in one log entry.
 const CONCURRENCY: usize = 32;
@@ -28,8 +28,8 @@ async fn import(new: &Client, file: FileId, reference: Reference) -> Result<bool
 pub(super) async fn import_objects(
     new: &Client,
     snapshot: &Snapshot,
-    report: &mut Report,
-) -> Result<(), Failure> {
+    report: &mut Report<'_>,
+) -> Result<(), TransferError> {
     let start = |(
         bucket,
         name,
@@ -71,7 +71,7 @@ pub(super) async fn import_pins(
     new: &Client,
     snapshot: &Snapshot,
     now_ms: u64,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     let files = snapshot.files().map_err(unreadable)?;
     let pinned = files.filter(|file| {
         file.as_ref()
@@ -88,7 +88,7 @@ pub(super) async fn import_removed(
     new: &Client,
     snapshot: &Snapshot,
     now_ms: u64,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     let mut records = snapshot.removed().map_err(unreadable)?.peekable();
     // Import the versions of one name in order, so that `undelete` restores the same version as in the old
     // cluster.
@@ -110,7 +110,7 @@ pub(super) async fn import_removed(
 async fn import_versions(
     new: Client,
     (bucket, name, versions): Named<Vec<TrashRecord>>,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     let mut present = versions_of(&new, &bucket, &name).await?;
     for record in versions {
         if let Some(index) = present.iter().position(|known| *known == record) {

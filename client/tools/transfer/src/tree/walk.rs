@@ -7,8 +7,8 @@ use std::path::Path;
 
 use super::content::Stamp;
 use super::filter::Filter;
-use crate::cmd::objects::part_file::is_part_name;
-use crate::exit::Failure;
+use crate::error::{TransferCode, TransferError};
+use crate::part_file::is_part_name;
 
 /// What a local path is.
 pub(super) enum Local {
@@ -16,7 +16,7 @@ pub(super) enum Local {
     /// A symbolic link, device, pipe, socket or unfinished download, with the reason to skip it.
     Special(&'static str),
     /// A file or directory that cannot be read, or whose name is not UTF-8.
-    Failed(Failure),
+    Failed(TransferError),
 }
 
 /// Iterates over the paths below a directory, relative to it. Directories appear only if they fail, with a
@@ -95,7 +95,8 @@ impl Iterator for Walk<'_> {
         loop {
             let (path, is_utf8) = self.pending.pop()?;
             if !is_utf8 {
-                let failure = Failure::check("bad_name", "the name is not valid UTF-8");
+                let failure =
+                    TransferError::new(TransferCode::BadName, "the name is not valid UTF-8");
                 return Some((
                     path,
                     Local::Failed(failure.hint("rename it, or skip it with --exclude")),
@@ -111,7 +112,7 @@ impl Iterator for Walk<'_> {
                 let reason = "the directory was moved or unmounted while it was being read";
                 return Some((
                     String::new(),
-                    Local::Failed(Failure::check("local", reason)),
+                    Local::Failed(TransferError::new(TransferCode::Local, reason)),
                 ));
             }
             match visited {
@@ -122,7 +123,7 @@ impl Iterator for Walk<'_> {
                 Err(error) => {
                     return Some((
                         path,
-                        Local::Failed(Failure::local("cannot read it", &error)),
+                        Local::Failed(TransferError::local("cannot read it", &error)),
                     ));
                 }
             }

@@ -6,7 +6,7 @@ use glob::MatchOptions;
 
 /// A pattern with the rules of `.gitignore`, without negation.
 #[derive(Debug, Clone)]
-pub(crate) struct Pattern {
+pub struct Pattern {
     glob: glob::Pattern,
     /// Whether the pattern is matched against paths from the top directory, instead of against single names.
     anchored: bool,
@@ -53,18 +53,13 @@ impl Pattern {
     }
 }
 
-/// The files that a command works on. Other files are neither copied nor removed.
-#[derive(Debug, Clone, Default, clap::Args)]
-pub(crate) struct Filter {
-    /// Synchronise only files that match this pattern, such as '*.era'. Can be repeated.
-    ///
-    /// A pattern without a slash matches a file or directory name at any depth. A pattern with a slash matches a
-    /// path from the top directory. `*` does not match a slash, and `**` matches any number of directories.
-    #[arg(long, value_name = "PATTERN")]
-    include: Vec<Pattern>,
-    /// Ignore files that match this pattern, on both sides. Can be repeated, and overrides --include.
-    #[arg(long, value_name = "PATTERN")]
-    exclude: Vec<Pattern>,
+/// The files that a transfer works on. Other files are neither copied nor removed.
+#[derive(Debug, Clone, Default)]
+pub struct Filter {
+    /// If this is not empty, a file must match one of the patterns.
+    pub include: Vec<Pattern>,
+    /// Overrides `include`.
+    pub exclude: Vec<Pattern>,
 }
 
 impl Filter {

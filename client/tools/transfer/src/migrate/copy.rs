@@ -9,7 +9,7 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
 use super::snapshot::OldFile;
 use super::source::{OldCluster, error_of};
-use crate::exit::Failure;
+use crate::error::{TransferCode, TransferError};
 
 pub(super) enum Copied {
     /// The file was transferred. Contains its size in bytes.
@@ -28,8 +28,8 @@ pub(super) async fn copy(
     new: &Client,
     file: &OldFile,
     staging: BucketName,
-) -> Result<Copied, Failure> {
-    let name = ObjectName::new(file.id.to_string()).map_err(Failure::usage)?;
+) -> Result<Copied, TransferError> {
+    let name = ObjectName::new(file.id.to_string()).map_err(TransferError::usage)?;
     let reference = Reference::Object {
         bucket: staging.clone(),
         name: name.clone(),
@@ -51,7 +51,7 @@ pub(super) async fn copy(
                 "the copy of {} cannot be read back from the new cluster",
                 file.id
             );
-            return Err(Failure::check("verify_failed", reason)
+            return Err(TransferError::new(TransferCode::VerifyFailed, reason)
                 .hint("check `wmall health`, then run the same command again"));
         }
     }
@@ -63,7 +63,7 @@ async fn transfer(
     new: &Client,
     file: &OldFile,
     object: (BucketName, ObjectName),
-) -> Result<Copied, Failure> {
+) -> Result<Copied, TransferError> {
     let expected = file.id;
     // A truncated download looks like a normal end of file, so commit only if the CID matches.
     let same_cid = move |found, _| {
@@ -90,11 +90,11 @@ async fn transfer(
     let mut bytes = child
         .stdout
         .take()
-        .ok_or_else(|| Failure::check("internal", "the download has no stdout"))?;
+        .ok_or_else(|| TransferError::new(ErrorCode::Internal, "the download has no stdout"))?;
     // The upload owns the pipe, so that its failure ends the download.
     let upload = async move { new.put(&mut bytes, &options).await };
     let (uploaded, output) = tokio::join!(upload, child.wait_with_output());
-    let output = output.map_err(|e| Failure::local("cannot run the old binary", &e))?;
+    let output = output.map_err(|e| TransferError::local("cannot run the old binary", &e))?;
     match uploaded {
         Ok(summary) => Ok(Copied::New(summary.size)),
         Err(error) if error.code() != ErrorCode::Changed => Err(error.into()),

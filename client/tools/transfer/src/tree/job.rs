@@ -12,14 +12,13 @@ use tracing::Instrument;
 use wmall_client::{Client, Progress, PutOptions, SealKeys, Source};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
-use wmall_proto::{BucketName, ObjectName};
+use wmall_proto::{BucketName, ErrorCode, ObjectName};
 use wmall_tasks::SpawnBoxed;
 
 use super::content::{self, Stamp};
 use super::filter::Filter;
 use super::report::{Outcome, Report};
-use crate::cmd::parse::parse_bucket;
-use crate::exit::Failure;
+use crate::error::{TransferCode, TransferError};
 
 /// Largest file that is held in memory whole. Larger files are streamed.
 pub(super) const SMALL_BYTES: u64 = 1 << 20;
@@ -32,44 +31,20 @@ const MEMORY_BYTES: u64 = 112 << 20;
 
 /// A bucket, and a prefix that is empty or ends with a slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Remote {
-    pub(super) bucket: BucketName,
-    pub(super) prefix: String,
+pub struct Remote {
+    pub bucket: BucketName,
+    pub prefix: String,
 }
 
 impl Remote {
-    /// Parses `BUCKET/PREFIX/` or `BUCKET/`. Adds a missing final slash, so that `a/1` does not include `a/10`.
-    pub(crate) fn parse(text: &str) -> Result<Self, Failure> {
-        let invalid = |why: &dyn std::fmt::Display| {
-            Failure::usage(format!("{text:?} is not BUCKET/PREFIX/: {why}"))
-                .hint("write BUCKET/ for a whole bucket")
-        };
-        let (bucket, prefix) = text
-            .split_once('/')
-            .ok_or_else(|| invalid(&"it has no slash"))?;
-        let bucket = parse_bucket(bucket).map_err(|error| invalid(&error))?;
-        if !prefix.is_empty() {
-            ObjectName::new(prefix).map_err(|error| invalid(&error))?;
-        }
-        let slash = if prefix.is_empty() || prefix.ends_with('/') {
-            ""
-        } else {
-            "/"
-        };
-        Ok(Self {
-            bucket,
-            prefix: format!("{prefix}{slash}"),
-        })
-    }
-
     /// Rejects a prefix under which `get -r` of the whole bucket could not restore the files.
-    pub(super) fn check_for_upload(&self) -> Result<(), Failure> {
+    pub fn check_for_upload(&self) -> Result<(), TransferError> {
         match self
             .prefix
             .split_terminator('/')
             .any(|part| matches!(part, "" | "." | ".."))
         {
-            true => Err(Failure::usage(format!(
+            true => Err(TransferError::usage(format!(
                 "the prefix {:?} has an empty, `.` or `..` component",
                 self.prefix
             ))),
@@ -77,9 +52,10 @@ impl Remote {
         }
     }
 
-    pub(super) fn object(&self, name: &str) -> Result<(BucketName, ObjectName), Failure> {
-        let invalid =
-            |error| Failure::check("bad_name", format!("{error}")).hint("rename the file");
+    pub(super) fn object(&self, name: &str) -> Result<(BucketName, ObjectName), TransferError> {
+        let invalid = |error| {
+            TransferError::new(TransferCode::BadName, format!("{error}")).hint("rename the file")
+        };
         Ok((
             self.bucket.clone(),
             ObjectName::new(format!("{}{name}", self.prefix)).map_err(invalid)?,
@@ -89,7 +65,7 @@ impl Remote {
 
 /// The side that a command changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Direction {
+pub enum Direction {
     Upload,
     Download,
 }
@@ -135,16 +111,17 @@ impl Job {
         }
     }
 
-    pub(super) async fn check_markers(&self, direction: Direction) -> Result<(), Failure> {
+    pub(super) async fn check_markers(&self, direction: Direction) -> Result<(), TransferError> {
         for marker in &self.markers {
             let exists = match direction {
                 Direction::Upload => self.directory.join(marker).is_file(),
                 Direction::Download => self.chunk_size_of(marker).await?.is_some(),
             };
             if !exists {
-                return Err(Failure::refused(format!(
-                    "the source lacks the file {marker:?}, so nothing was changed"
-                ))
+                return Err(TransferError::new(
+                    ErrorCode::Unsafe,
+                    format!("the source lacks the file {marker:?}, so nothing was changed"),
+                )
                 .hint(
                     "--require is relative to the source; check both, and that the disk is mounted",
                 ));
@@ -171,7 +148,7 @@ impl Job {
         name: &str,
         stamp: Stamp,
         object: &ObjectRecord,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, TransferError> {
         if stamp.size != object.size {
             return Ok(false);
         }
@@ -198,7 +175,7 @@ impl Job {
         &self,
         name: &str,
         object: &ObjectRecord,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, TransferError> {
         let path = self.directory.join(name);
         let usual = self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
         let keys = self.client.seal_keys(&self.remote.bucket).await?;
@@ -216,7 +193,10 @@ impl Job {
         Ok(self.has_cid(&path, object, chunk_size, keys).await)
     }
 
-    pub(super) async fn has_earlier_key(&self, object: &ObjectRecord) -> Result<bool, Failure> {
+    pub(super) async fn has_earlier_key(
+        &self,
+        object: &ObjectRecord,
+    ) -> Result<bool, TransferError> {
         let Some(keys) = self.client.seal_keys(&self.remote.bucket).await? else {
             return Ok(false);
         };
@@ -239,11 +219,11 @@ impl Job {
     }
 
     /// Returns the chunk size of an object, on which its CID depends, or `None` if the object is gone.
-    pub(super) async fn chunk_size_of(&self, name: &str) -> Result<Option<u32>, Failure> {
+    pub(super) async fn chunk_size_of(&self, name: &str) -> Result<Option<u32>, TransferError> {
         let (bucket, name) = self.remote.object(name)?;
         match self.client.manifest(&Source::Object(bucket, name)).await {
             Ok((manifest, _)) => Ok(Some(manifest.chunk_size())),
-            Err(error) if error.code() == wmall_proto::ErrorCode::NotFound => Ok(None),
+            Err(error) if error.code() == ErrorCode::NotFound => Ok(None),
             Err(error) => Err(error.into()),
         }
     }
@@ -301,12 +281,14 @@ impl Workers {
 
     /// Waits for capacity, then starts the work on one file. `size` is `None` for work that the progress bar does
     /// not count. Fails if the pass has to stop.
-    pub(super) async fn start<F: Future<Output = Result<Outcome, Failure>> + Send + 'static>(
+    pub(super) async fn start<
+        F: Future<Output = Result<Outcome, TransferError>> + Send + 'static,
+    >(
         &mut self,
         name: String,
         size: Option<u64>,
         work: impl FnOnce(String, Progress) -> F,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), TransferError> {
         while self.running.len() >= MAX_FILES {
             self.join_one().await?;
         }
@@ -329,15 +311,15 @@ impl Workers {
         Ok(())
     }
 
-    async fn join_one(&mut self) -> Result<(), Failure> {
+    async fn join_one(&mut self) -> Result<(), TransferError> {
         let joined = self.running.join_next().await.transpose();
         joined
             .map(drop)
-            .map_err(|error| Failure::check("internal", error.to_string()))
+            .map_err(|error| TransferError::new(ErrorCode::Internal, error.to_string()))
     }
 
     /// Waits for all files in progress.
-    pub(super) async fn finish(&mut self) -> Result<(), Failure> {
+    pub(super) async fn finish(&mut self) -> Result<(), TransferError> {
         while !self.running.is_empty() {
             self.join_one().await?;
         }

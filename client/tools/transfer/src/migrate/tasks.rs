@@ -6,20 +6,20 @@ use tokio::task::JoinSet;
 use wmall_tasks::SpawnBoxed;
 
 use super::source::unreadable;
-use crate::exit::Failure;
+use crate::error::TransferError;
 
 /// Runs `start` for every item, at most `limit` at a time, and passes each result to `finish`. The first error
 /// cancels the rest.
 pub(super) async fn for_each<
     I,
     T: Send + 'static,
-    F: Future<Output = Result<T, Failure>> + Send + 'static,
+    F: Future<Output = Result<T, TransferError>> + Send + 'static,
 >(
     items: impl Iterator<Item = io::Result<I>>,
     limit: usize,
     start: impl Fn(I) -> F,
-    mut finish: impl FnMut(T) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+    mut finish: impl FnMut(T) -> Result<(), TransferError>,
+) -> Result<(), TransferError> {
     let mut items = items.fuse();
     let mut running = JoinSet::new();
     loop {
@@ -31,6 +31,10 @@ pub(super) async fn for_each<
         let Some(joined) = running.join_next().await else {
             return Ok(());
         };
-        finish(joined.map_err(|error| Failure::local("a task of the migration failed", &error))??)?;
+        finish(
+            joined.map_err(|error| {
+                TransferError::local("a task of the migration failed", &error)
+            })??,
+        )?;
     }
 }

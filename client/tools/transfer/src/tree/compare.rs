@@ -5,12 +5,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
+use wmall_proto::ErrorCode;
 use wmall_proto::ObjectName;
 use wmall_proto::file::ObjectRecord;
 
 use super::job::Job;
 use super::walk::{Local, Walk};
-use crate::exit::Failure;
+use crate::error::TransferError;
 
 /// Number of entries per listing request, and per message from the thread that walks the directory.
 const PAGE: usize = 1000;
@@ -34,7 +35,7 @@ impl Objects {
     }
 
     /// Returns whether another object follows.
-    pub(super) async fn has_next(&mut self) -> Result<bool, Failure> {
+    pub(super) async fn has_next(&mut self) -> Result<bool, TransferError> {
         let Job {
             client,
             remote,
@@ -65,7 +66,7 @@ impl Objects {
         Ok(!self.page.is_empty())
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<(String, ObjectRecord)>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<(String, ObjectRecord)>, TransferError> {
         self.has_next().await?;
         Ok(self.page.pop_front())
     }
@@ -96,19 +97,18 @@ impl Files {
     }
 
     /// Returns whether another file follows.
-    pub(super) async fn has_next(&mut self) -> Result<bool, Failure> {
+    pub(super) async fn has_next(&mut self) -> Result<bool, TransferError> {
         if let Some(pages) = self.pages.as_mut().filter(|_| self.page.is_empty()) {
             // An aborted walk must not look like the end of the directory, or `--delete` would remove the rest.
-            self.page = pages
-                .recv()
-                .await
-                .ok_or_else(|| Failure::check("internal", "reading the directory failed"))?;
+            self.page = pages.recv().await.ok_or_else(|| {
+                TransferError::new(ErrorCode::Internal, "reading the directory failed")
+            })?;
             self.pages.take_if(|_| self.page.is_empty());
         }
         Ok(!self.page.is_empty())
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<(String, Local)>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<(String, Local)>, TransferError> {
         self.has_next().await?;
         Ok(self.page.pop_front())
     }
@@ -135,7 +135,7 @@ impl Comparison {
         }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Option<Pair>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<Pair>, TransferError> {
         self.files.has_next().await?;
         self.objects.has_next().await?;
         let files = &mut self.files.page;

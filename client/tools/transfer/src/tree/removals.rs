@@ -7,24 +7,27 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
+use wmall_proto::ErrorCode;
+
 use super::compare::{Comparison, Pair, Parents};
 use super::job::{Direction, Job};
 use super::walk::Local;
-use crate::exit::Failure;
+use crate::error::TransferError;
 
 /// Number of removals that the default limit always allows.
 const FEW: u64 = 10;
 
 /// The most that one pass may remove.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Limit {
+pub enum Limit {
     Default,
     Files(u64),
     Percent(u64),
 }
 
 impl Limit {
-    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+    /// Parses a number of files, or a percentage.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
         let limit = match text.strip_suffix('%') {
             Some(percent) => percent
                 .parse()
@@ -56,7 +59,7 @@ pub(super) struct Removals {
 
 impl Removals {
     /// Compares both sides. Fails if there is something to remove, and the source has no content.
-    pub(super) async fn plan(job: &Arc<Job>, direction: Direction) -> Result<Self, Failure> {
+    pub(super) async fn plan(job: &Arc<Job>, direction: Direction) -> Result<Self, TransferError> {
         let mut plan = Self::default();
         let mut comparison = Comparison::new(job);
         let mut has_content = false;
@@ -87,7 +90,7 @@ impl Removals {
             }
         }
         if !has_content && !plan.is_empty() {
-            return Err(Failure::refused(
+            return Err(TransferError::new(ErrorCode::Unsafe,
                 "the source has no content, so --delete would remove everything; nothing was changed",
             )
             .hint("check the path or prefix, and that the disk is mounted"));
@@ -95,7 +98,7 @@ impl Removals {
         Ok(plan)
     }
 
-    pub(super) fn check(&self, limit: Limit) -> Result<(), Failure> {
+    pub(super) fn check(&self, limit: Limit) -> Result<(), TransferError> {
         let count = self.names.len() as u64;
         let allowed = limit.of(self.total);
         if count <= allowed {
@@ -105,7 +108,7 @@ impl Removals {
             "--delete would remove {count} of {} files, but the limit is {allowed}; nothing was removed",
             self.total
         );
-        Err(Failure::refused(reason).hint(format!(
+        Err(TransferError::new(ErrorCode::Unsafe, reason).hint(format!(
             "check that every disk is mounted; if this is intended, use --max-delete {count}"
         )))
     }

@@ -8,7 +8,7 @@ use tokio::process::{Child, Command};
 use wmall_proto::FileId;
 
 use super::snapshot::Snapshot;
-use crate::exit::Failure;
+use crate::error::{TransferCode, TransferError};
 
 /// The old cluster's binary and client configuration. The binary enforces its own timeouts, so none are added
 /// here.
@@ -28,7 +28,7 @@ pub(super) fn error_of(output: &Output) -> String {
 }
 
 impl OldCluster {
-    fn spawn(&self, args: &[&OsStr]) -> Result<Child, Failure> {
+    fn spawn(&self, args: &[&OsStr]) -> Result<Child, TransferError> {
         let mut command = Command::new(&self.binary);
         command
             .arg("--config")
@@ -41,18 +41,18 @@ impl OldCluster {
             .stderr(Stdio::piped())
             .kill_on_drop(true);
         command.spawn().map_err(|e| {
-            Failure::local(format!("cannot run {}", self.binary.display()), &e)
+            TransferError::local(format!("cannot run {}", self.binary.display()), &e)
                 .hint("pass the path of the old binary to --old-binary, such as ./wmall-old")
         })
     }
 
     /// Starts a download. The file's bytes arrive on the child's stdout.
-    pub(super) fn get(&self, file: FileId) -> Result<Child, Failure> {
+    pub(super) fn get(&self, file: FileId) -> Result<Child, TransferError> {
         self.spawn(&["get", &file.to_string(), "-O", "-"].map(OsStr::new))
     }
 
     /// Saves the cluster's current metadata to `path`.
-    pub(super) async fn snapshot(&self, path: &Path) -> Result<Snapshot, Failure> {
+    pub(super) async fn snapshot(&self, path: &Path) -> Result<Snapshot, TransferError> {
         let child = self.spawn(&[
             "meta".as_ref(),
             "snapshot".as_ref(),
@@ -62,24 +62,26 @@ impl OldCluster {
         let output = child
             .wait_with_output()
             .await
-            .map_err(|e| Failure::local("cannot run the old binary", &e))?;
+            .map_err(|e| TransferError::local("cannot run the old binary", &e))?;
         if !output.status.success() || !path.exists() {
             let reason = format!(
                 "cannot read the old cluster's metadata: {}",
                 error_of(&output)
             );
-            return Err(Failure::check("source_failed", reason).hint(
+            return Err(TransferError::new(TransferCode::SourceFailed, reason).hint(
                 "start the old cluster with its own binary, and pass that binary and an admin's \
                  client.toml",
             ));
         }
         Snapshot::open(path).map_err(unreadable)?.ok_or_else(|| {
-            Failure::usage("the cluster in --old-config does not run the first release (format 1)")
-                .hint("later releases are upgraded in place: `wmall upgrade preflight`")
+            TransferError::usage(
+                "the cluster in --old-config does not run the first release (format 1)",
+            )
+            .hint("later releases are upgraded in place: `wmall upgrade preflight`")
         })
     }
 }
 
-pub(super) fn unreadable(error: std::io::Error) -> Failure {
-    Failure::local("cannot read the old cluster's snapshot", &error)
+pub(super) fn unreadable(error: std::io::Error) -> TransferError {
+    TransferError::local("cannot read the old cluster's snapshot", &error)
 }

@@ -1,4 +1,4 @@
-//! The progress bar and the summary of a command that works on many files.
+//! Collects the outcome of each file into a summary, and reports progress to an [`Observer`].
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -8,29 +8,39 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_client::Progress;
+use wmall_proto::ErrorCode;
 
-use crate::cmd::context::Context;
-use crate::exit::Failure;
-use crate::format::Format;
-use crate::output::{self, Listing, printable};
-use crate::progress::Shown;
+use crate::error::{TransferCode, TransferError};
 
-/// Maximum number of failed files, and of skipped files, that a summary lists. Further ones are printed on stderr
-/// as they occur.
+/// Maximum number of failed files, and of skipped files, that a summary lists. The observer gets
+/// the others as they occur.
 const MAX_LISTED: usize = 1000;
 /// Number of consecutive files that may fail because of the cluster before the command gives up.
 const MAX_CLUSTER_FAILURES: u32 = 100;
-/// Errors that say nothing about the file, and that the next file would get too.
-const CLUSTER_ERRORS: [&str; 8] = [
-    "unreachable",
-    "timeout",
-    "no_quorum",
-    "not_leader",
-    "busy",
-    "cluster_full",
-    "disk_full",
-    "too_few_receipts",
-];
+
+/// Receives the progress of one pass over the files. Several tasks call it concurrently.
+pub trait Observer: Send + Sync {
+    /// Returns whether progress is displayed. If it is not, the pass does not count its files first.
+    fn shows_progress(&self) -> bool;
+
+    /// Reports the total size of the files in the pass.
+    fn total_counted(&self, bytes: u64);
+
+    /// Reports that `bytes` more bytes were copied or found unchanged.
+    fn advanced(&self, bytes: u64);
+
+    /// Reports the number of finished files. `total` is 0 until the files are counted.
+    fn file_finished(&self, done: u64, total: u64);
+
+    /// Reports the first of consecutive failures that the cluster has caused.
+    fn cluster_failed(&self, error: &TransferError);
+
+    /// Reports a problem that no longer fits in the summary.
+    fn problem_overflowed(&self, problem: &FileProblem);
+
+    /// Reports a page of a dry run's changes. An error stops the pass.
+    fn planned(&self, changes: &[PlannedChange]) -> Result<(), TransferError>;
+}
 
 /// What happened to a file, or would happen in a dry run.
 pub(super) enum Outcome {
@@ -48,76 +58,54 @@ pub(super) enum Outcome {
 
 /// The result of copying or removing many files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
-pub(crate) struct TransferSummary {
+pub struct TransferSummary {
     /// Number of files that were uploaded or downloaded.
-    copied: u64,
+    pub copied: u64,
     /// Total size of those files in bytes, including chunks that did not have to be transferred.
-    bytes: u64,
+    pub bytes: u64,
     /// Number of files that already had the right content.
-    unchanged: u64,
+    pub unchanged: u64,
     /// Number of files or objects that were removed.
-    removed: u64,
+    pub removed: u64,
     /// The command that restores the removed objects.
-    pub(super) undo: Option<String>,
+    pub undo: Option<String>,
     /// Number of objects that were restored.
-    restored: u64,
+    pub restored: u64,
     /// Number of entries that were skipped, such as symbolic links. They do not fail the command.
-    skipped: u64,
+    pub skipped: u64,
     /// Number of files that failed.
-    failed: u64,
+    pub failed: u64,
     /// The first 1,000 skipped entries.
-    skips: Vec<FileProblem>,
+    pub skips: Vec<FileProblem>,
     /// The first 1,000 failed files.
-    failures: Vec<FileProblem>,
+    pub failures: Vec<FileProblem>,
 }
 
 /// A file that failed or was skipped.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
-pub(crate) struct FileProblem {
+pub struct FileProblem {
     /// Path below the directory or prefix.
-    name: String,
+    pub name: String,
     /// Error code, or `skipped`.
-    code: String,
+    pub code: String,
     /// What went wrong.
-    reason: String,
+    pub reason: String,
     /// What to try. May be empty.
-    hint: String,
-}
-
-impl FileProblem {
-    fn line(&self) -> String {
-        let Self {
-            name,
-            code,
-            reason,
-            hint,
-        } = self;
-        let verdict = if code == "skipped" {
-            code.clone()
-        } else {
-            format!("failed[{code}]")
-        };
-        let hint = if hint.is_empty() {
-            String::new()
-        } else {
-            format!(" (try: {hint})")
-        };
-        format!("{verdict} {name:?}: {reason}{hint}")
-    }
+    pub hint: String,
 }
 
 /// A change that `--dry-run` did not make.
 #[derive(Debug, Serialize, JsonSchema)]
-pub(crate) struct PlannedChange {
+pub struct PlannedChange {
     /// `upload`, `download`, `remove` or `restore`.
-    action: &'static str,
+    pub action: &'static str,
     /// Path below the directory or prefix.
-    name: String,
+    pub name: String,
 }
 
 /// Collects the outcomes of one pass over the files.
 pub(super) struct Report {
-    bar: Shown,
+    observer: Arc<dyn Observer>,
     state: Mutex<State>,
     files_done: AtomicU64,
     /// Number of files in the whole pass, or 0 until they are counted.
@@ -127,8 +115,8 @@ pub(super) struct Report {
 #[derive(Default)]
 struct State {
     summary: TransferSummary,
-    /// The output of a dry run, and the changes that are not yet printed.
-    plan: Option<(Listing, Vec<PlannedChange>)>,
+    /// In a dry run, the changes that the observer has not received yet.
+    plan: Option<Vec<PlannedChange>>,
     cluster_failures: u32,
     /// The first file that belongs in the destination, and was not copied.
     unstored: Option<String>,
@@ -136,19 +124,18 @@ struct State {
     trashed: HashSet<u64>,
     hasher: RandomState,
     /// The error that ends the pass early.
-    fatal: Option<Failure>,
+    fatal: Option<TransferError>,
 }
 
 impl Report {
-    pub(super) fn new(format: Format, dry_run: bool, quiet: bool) -> Arc<Self> {
-        let plan = dry_run.then(|| (Listing::new(format, &["action", "name"]), Vec::new()));
-        let bar = Shown::new("", 0, true, quiet || dry_run);
+    pub(super) fn new(observer: Arc<dyn Observer>, dry_run: bool) -> Arc<Self> {
+        let plan = dry_run.then(Vec::new);
         let state = Mutex::new(State {
             plan,
             ..State::default()
         });
         Arc::new(Self {
-            bar,
+            observer,
             state,
             files_done: AtomicU64::new(0),
             files_total: AtomicU64::new(0),
@@ -160,12 +147,12 @@ impl Report {
     }
 
     pub(super) fn shows_progress(&self) -> bool {
-        !self.bar.is_quiet()
+        self.observer.shows_progress()
     }
 
     pub(super) fn set_total(&self, files: u64, bytes: u64) {
         self.files_total.store(files, Ordering::Relaxed);
-        self.bar.set_total(bytes);
+        self.observer.total_counted(bytes);
     }
 
     /// Returns the progress callback for one file.
@@ -174,22 +161,19 @@ impl Report {
         let reached = AtomicU64::new(0);
         Arc::new(move |bytes| {
             report
-                .bar
-                .advance(bytes.saturating_sub(reached.fetch_max(bytes, Ordering::Relaxed)))
+                .observer
+                .advanced(bytes.saturating_sub(reached.fetch_max(bytes, Ordering::Relaxed)))
         })
     }
 
     /// Counts a finished file in the progress bar.
     pub(super) fn count_file(&self) {
         let done = self.files_done.fetch_add(1, Ordering::Relaxed) + 1;
-        self.bar
-            .set_message(match self.files_total.load(Ordering::Relaxed) {
-                0 => format!("{done} files"),
-                total => format!("{done}/{} files", total.max(done)),
-            });
+        self.observer
+            .file_finished(done, self.files_total.load(Ordering::Relaxed));
     }
 
-    pub(super) fn record(&self, name: String, outcome: Result<Outcome, Failure>) {
+    pub(super) fn record(&self, name: String, outcome: Result<Outcome, TransferError>) {
         let mut state = self.state();
         let problem = |code: &str, reason: &str, hint: &str| FileProblem {
             name: name.clone(),
@@ -221,20 +205,19 @@ impl Report {
                 return self.list(&mut state.summary.skips, problem("skipped", reason, ""));
             }
             // Permissions apply to the whole bucket, so one message is enough.
-            Err(failure) if failure.code() == "denied" => return state.fatal = Some(failure),
+            Err(failure) if failure.code == ErrorCode::Denied.into() => {
+                return state.fatal = Some(failure);
+            }
             Err(failure) => {
                 state.summary.failed += 1;
-                if state.cluster_failures == 0
-                    && CLUSTER_ERRORS.contains(&failure.code())
-                    && self.shows_progress()
-                {
-                    self.bar.note(&format!("warning: {}", failure.reason()));
+                if state.cluster_failures == 0 && failure.code.is_cluster_wide() {
+                    self.observer.cluster_failed(&failure);
                 }
                 self.list(
                     &mut state.summary.failures,
-                    problem(failure.code(), failure.reason(), failure.advice()),
+                    problem(failure.code.as_str(), &failure.reason, &failure.hint),
                 );
-                state.cluster_failures += u32::from(CLUSTER_ERRORS.contains(&failure.code()));
+                state.cluster_failures += u32::from(failure.code.is_cluster_wide());
                 if state.cluster_failures >= MAX_CLUSTER_FAILURES {
                     state.fatal.get_or_insert(failure);
                 }
@@ -242,10 +225,10 @@ impl Report {
             }
         };
         state.cluster_failures = 0;
-        if let Some((listing, changes)) = &mut state.plan {
+        if let Some(changes) = &mut state.plan {
             changes.push(PlannedChange { action, name });
             if changes.len() >= MAX_LISTED
-                && let Err(failure) = print_changes(listing, changes)
+                && let Err(failure) = self.flush_changes(changes)
             {
                 state.fatal = Some(failure);
             }
@@ -256,16 +239,16 @@ impl Report {
         if listed.len() < MAX_LISTED {
             listed.push(problem)
         } else {
-            self.bar.note(&problem.line())
+            self.observer.problem_overflowed(&problem)
         }
     }
 
     /// Decides whether `--delete` may remove anything, after all files were copied.
-    pub(super) fn allow_removals(&self) -> Result<(), Failure> {
+    pub(super) fn allow_removals(&self) -> Result<(), TransferError> {
         // That file may be the new name of one that would be removed.
         self.state().unstored.as_ref().map_or(Ok(()), |name| {
-            Err(Failure::check(
-                "files_failed",
+            Err(TransferError::new(
+                TransferCode::FilesFailed,
                 "--delete was not applied, because some files are not copied yet",
             )
             .hint(format!(
@@ -288,19 +271,22 @@ impl Report {
     }
 
     /// Fails if the pass should not start any more files.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    pub(super) fn check(&self) -> Result<(), TransferError> {
         self.state().fatal.clone().map_or(Ok(()), Err)
     }
 
-    /// Ends the progress bar and the output of a dry run, and returns the summary.
-    pub(super) fn finish(&self) -> Result<TransferSummary, Failure> {
-        self.bar.clear();
+    fn flush_changes(&self, changes: &mut Vec<PlannedChange>) -> Result<(), TransferError> {
+        changes.sort_by(|a, b| a.name.cmp(&b.name));
+        self.observer.planned(&std::mem::take(changes))
+    }
+
+    /// Reports the remaining changes of a dry run, and returns the summary.
+    pub(super) fn finish(&self) -> Result<TransferSummary, TransferError> {
         let State {
             mut summary, plan, ..
         } = std::mem::take(&mut *self.state());
-        if let Some((mut listing, mut changes)) = plan {
-            print_changes(&mut listing, &mut changes)?;
-            listing.end()?;
+        if let Some(mut changes) = plan {
+            self.flush_changes(&mut changes)?;
         }
         summary.failures.sort();
         summary.skips.sort();
@@ -316,21 +302,13 @@ impl State {
     }
 }
 
-fn print_changes(listing: &mut Listing, changes: &mut Vec<PlannedChange>) -> Result<(), Failure> {
-    changes.sort_by(|a, b| a.name.cmp(&b.name));
-
-    listing.page(&std::mem::take(changes), |change| {
-        vec![change.action.into(), printable(&change.name)]
-    })
-}
-
 impl TransferSummary {
-    pub(super) fn has_changes(&self) -> bool {
+    pub fn has_changes(&self) -> bool {
         self.copied + self.removed > 0
     }
 
     /// Returns the names and codes of the skipped and failed files. A reason may differ in every pass.
-    pub(super) fn problems(&self) -> Vec<(String, String)> {
+    pub fn problems(&self) -> Vec<(String, String)> {
         self.skips
             .iter()
             .chain(&self.failures)
@@ -338,61 +316,13 @@ impl TransferSummary {
             .collect()
     }
 
-    pub(super) fn text(&self) -> String {
-        let copied = format!("copied ({})", output::bytes(self.bytes));
-        let counts = [
-            (self.copied, copied.as_str()),
-            (self.unchanged, "unchanged"),
-            (self.removed, "removed"),
-            (self.restored, "restored"),
-            (self.skipped, "skipped"),
-            (self.failed, "failed"),
-        ];
-        let totals: Vec<_> = counts
-            .iter()
-            .filter(|(count, _)| *count > 0)
-            .map(|(count, what)| format!("{count} {what}"))
-            .collect();
-        let totals = if totals.is_empty() {
-            "there are no files".into()
-        } else {
-            totals.join(", ")
-        };
-        self.skips
-            .iter()
-            .chain(&self.failures)
-            .map(FileProblem::line)
-            .chain(
-                self.undo
-                    .iter()
-                    .map(|undo| format!("to undo the removals: {undo}")),
-            )
-            .chain([totals])
-            .collect::<Vec<_>>()
-            .join("\n")
-    }
-
-    /// Prints the summary. A dry run prints it on stderr, because stdout lists the changes.
-    pub(super) fn print(&self, context: &Context, dry_run: bool) -> Result<(), Failure> {
-        let is_silent = context.quiet && self.failed == 0;
-        match context.format {
-            _ if dry_run && is_silent => Ok(()),
-            _ if dry_run => {
-                eprintln!("{} (dry run: nothing was changed)", self.text());
-                Ok(())
-            }
-            Format::Table if is_silent => Ok(()),
-            format => format.print(self, Self::text),
-        }
-    }
-
-    /// Returns the command's result.
-    pub(super) fn verdict(&self) -> Result<(), Failure> {
+    /// Fails if any file has failed.
+    pub fn verdict(&self) -> Result<(), TransferError> {
         if self.failed == 0 {
             return Ok(());
         }
-        Err(Failure::check(
-            "files_failed",
+        Err(TransferError::new(
+            TransferCode::FilesFailed,
             format!("files that failed: {}", self.failed),
         )
         .hint("the summary gives each file's error; fix the causes and run the command again"))

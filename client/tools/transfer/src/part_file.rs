@@ -22,12 +22,12 @@ use wmall_proto::ChunkId;
 use wmall_runtime::out_file::{MAX_NAME_PREFIX_BYTES, SUFFIX};
 
 /// Smallest file whose interrupted download is kept for a later run.
-pub(crate) const MIN_RESUMED_BYTES: u64 = 16 << 20;
+pub const MIN_RESUMED_BYTES: u64 = 16 << 20;
 /// Bytes per write. A download arrives in small parts, and each write is handed to another thread.
 const WRITE_BYTES: usize = 1 << 20;
 
 /// A locked part file.
-pub(crate) struct PartFile {
+pub struct PartFile {
     directory: OwnedFd,
     target: OsString,
     name: OsString,
@@ -38,7 +38,7 @@ pub(crate) struct PartFile {
 }
 
 /// Returns whether `name` is that of an unfinished output file.
-pub(crate) fn is_part_name(name: &str) -> bool {
+pub fn is_part_name(name: &str) -> bool {
     name.starts_with('.') && name.ends_with(SUFFIX)
 }
 
@@ -58,7 +58,7 @@ fn part_name(target: &OsStr) -> OsString {
 impl PartFile {
     /// Creates or reopens the part file for `target` in `directory`, without following symbolic links. Returns
     /// `None` if another process has locked it, or if it is not a regular file that only this user's name refers to.
-    pub(crate) fn open(directory: OwnedFd, target: &OsStr, size: u64) -> io::Result<Option<Self>> {
+    pub fn open(directory: OwnedFd, target: &OsStr, size: u64) -> io::Result<Option<Self>> {
         let name = part_name(target);
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let open = |flags| rustix::fs::openat(&directory, &name, flags, Mode::from_raw_mode(0o666));
@@ -110,13 +110,13 @@ impl PartFile {
     }
 
     /// Writes the whole content at once.
-    pub(crate) fn write(&self, content: &[u8]) -> io::Result<()> {
+    pub fn write(&self, content: &[u8]) -> io::Result<()> {
         self.file.write_all_at(content, 0)
     }
 
     /// Completes the file that `download` refers to. Chunks that are intact in the part file
     /// or in `older`, a previous version, are not downloaded. Returns the number of bytes that were.
-    pub(crate) async fn fill(
+    pub async fn fill(
         &self,
         download: &Download,
         older: Option<File>,
@@ -168,7 +168,7 @@ impl PartFile {
     }
 
     /// Syncs the file and renames it over the target. The caller syncs the directory.
-    pub(crate) fn publish(mut self) -> io::Result<()> {
+    pub fn publish(mut self) -> io::Result<()> {
         self.file.set_len(self.size)?;
         self.copy_mode(0)?;
         self.file.sync_all()?;

@@ -22,16 +22,15 @@ use super::job::{Job, SMALL_BYTES, Workers};
 use super::removals::Removals;
 use super::report::Outcome;
 use super::walk::Local;
-use crate::cmd::files::create_directory;
-use crate::cmd::objects::part_file::{PartFile, is_part_name};
-use crate::exit::Failure;
+use crate::error::{TransferCode, TransferError};
+use crate::part_file::{PartFile, is_part_name};
 
 /// Downloads the new and changed objects. Then removes the planned files.
 pub(super) async fn pass(
     job: &Arc<Job>,
     workers: &mut Workers,
     removals: &Removals,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     let moved = if removals.is_empty() || job.dry_run {
         Vec::new()
     } else {
@@ -40,7 +39,9 @@ pub(super) async fn pass(
     let mut comparison = Comparison::new(job);
     let mut files = Parents::default();
     if comparison.objects.has_next().await? && !job.dry_run {
-        create_directory(&job.directory)?;
+        std::fs::create_dir_all(&job.directory).map_err(|error| {
+            TransferError::local(format!("cannot create {}", job.directory.display()), &error)
+        })?;
     }
     while let Some(Pair {
         name,
@@ -77,7 +78,7 @@ pub(super) async fn pass(
             .blocking(move || Ok(rustix::fs::syncfs(File::open(directory)?)?))
             .await;
         synced.map_err(|error| {
-            Failure::local(format!("cannot sync {}", job.directory.display()), &error)
+            TransferError::local(format!("cannot sync {}", job.directory.display()), &error)
         })?;
     }
     if removals.is_empty() {
@@ -91,26 +92,26 @@ pub(super) async fn pass(
 }
 
 /// Rejects a name that is not a plain relative path, or that needs one of the earlier `files` as a directory.
-fn check_name(name: &str, files: &Parents) -> Result<(), Failure> {
+fn check_name(name: &str, files: &Parents) -> Result<(), TransferError> {
     let (code, reason) = if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
         (
-            "bad_name",
+            TransferCode::BadName,
             "the name has an empty, `.` or `..` component".to_string(),
         )
     } else if name.rsplit('/').next().is_some_and(is_part_name) {
         (
-            "bad_name",
+            TransferCode::BadName,
             "the name is reserved for unfinished downloads".to_string(),
         )
     } else if let Some(file) = files.above(name) {
         (
-            "name_conflict",
+            TransferCode::NameConflict,
             format!("{file:?} is the name of an object, so it cannot also be a directory"),
         )
     } else {
         return Ok(());
     };
-    Err(Failure::check(code, reason)
+    Err(TransferError::new(code, reason)
         .hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
 }
 
@@ -120,7 +121,7 @@ async fn move_obstacles(
     job: &Arc<Job>,
     workers: &Workers,
     removals: &Removals,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, TransferError> {
     let mut comparison = Comparison::new(job);
     let mut extra = Parents::default();
     let mut objects = Parents::default();
@@ -156,7 +157,10 @@ async fn move_obstacles(
             Ok(aside) => moved.push(aside),
             Err(error) => workers.report.record(
                 name,
-                Err(Failure::local("cannot move it out of the way", &error)),
+                Err(TransferError::local(
+                    "cannot move it out of the way",
+                    &error,
+                )),
             ),
         }
     }
@@ -167,7 +171,7 @@ async fn remove_extra(
     job: &Arc<Job>,
     workers: &Workers,
     removals: &Removals,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     let mut comparison = Comparison::new(job);
     while let Some(pair) = comparison.next().await? {
         if let Pair {
@@ -197,7 +201,7 @@ async fn remove_file(job: &Job, workers: &Workers, name: String) {
             }
         })
         .await;
-    let failed = |error| Failure::local("cannot remove it", &error);
+    let failed = |error| TransferError::local("cannot remove it", &error);
     workers
         .report
         .record(name, removed.map(|()| Outcome::Removed).map_err(failed));
@@ -275,14 +279,14 @@ async fn update(
     local: Option<Local>,
     object: ObjectRecord,
     meter: Progress,
-) -> Result<Outcome, Failure> {
+) -> Result<Outcome, TransferError> {
     match local {
         Some(Local::File(stamp)) if job.is_same(&name, stamp, &object).await? => {
             return Ok(Outcome::Unchanged);
         }
         Some(Local::Special(reason)) => {
-            let failure = Failure::check(
-                "name_conflict",
+            let failure = TransferError::new(
+                TransferCode::NameConflict,
                 format!("the local file is not replaced, because {reason}"),
             );
             return Err(failure.hint("remove the local file"));
@@ -301,11 +305,12 @@ async fn update(
     let root = job.directory.clone();
     let size = download.length();
     let failed = |error: io::Error| match error.kind() {
-        io::ErrorKind::IsADirectory => {
-            Failure::check("name_conflict", "a local directory has this name")
-                .hint("remove the directory")
-        }
-        _ => Failure::local("cannot write it", &error),
+        io::ErrorKind::IsADirectory => TransferError::new(
+            TransferCode::NameConflict,
+            "a local directory has this name",
+        )
+        .hint("remove the directory"),
+        _ => TransferError::local("cannot write it", &error),
     };
     if size <= SMALL_BYTES {
         let mut content = Vec::with_capacity(size as usize);

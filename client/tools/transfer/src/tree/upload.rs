@@ -17,7 +17,7 @@ use super::removals::Removals;
 use super::report::Outcome;
 use super::unfinished::Unfinished;
 use super::walk::Local;
-use crate::exit::Failure;
+use crate::error::TransferError;
 
 /// Number of attempts for a file that keeps changing.
 const ATTEMPTS: u32 = 3;
@@ -28,7 +28,7 @@ pub(super) async fn pass(
     job: &Arc<Job>,
     workers: &mut Workers,
     removals: &Removals,
-) -> Result<(), Failure> {
+) -> Result<(), TransferError> {
     let unfinished = Arc::new(Unfinished::of(job).await?);
     let mut comparison = Comparison::new(job);
     while let Some(Pair {
@@ -85,7 +85,7 @@ pub(super) async fn remove(
     name: String,
     object: ObjectRecord,
     purge: bool,
-) -> Result<Outcome, Failure> {
+) -> Result<Outcome, TransferError> {
     let (bucket, name) = job.remote.object(&name)?;
     if job.dry_run {
         return Ok(Outcome::Removed);
@@ -115,7 +115,7 @@ async fn update(
     stamp: Stamp,
     remote: Option<ObjectRecord>,
     meter: Progress,
-) -> Result<Outcome, Failure> {
+) -> Result<Outcome, TransferError> {
     let mut chunk_size = job.put.chunk_size;
     if let Some(object) = &remote {
         let renews_key = job.renews_key && !unfinished.is_retained;
@@ -158,7 +158,7 @@ pub(super) async fn upload(
     path: PathBuf,
     mut stamp: Stamp,
     options: PutOptions,
-) -> Result<Outcome, Failure> {
+) -> Result<Outcome, TransferError> {
     let mut attempts = 1..ATTEMPTS;
     loop {
         if let Some(outcome) = unfinished.check(job, &path, stamp).await {
@@ -188,7 +188,7 @@ pub(super) async fn upload(
         };
         return match error.kind() {
             ErrorKind::NotFound => Ok(Outcome::Unstored("it was removed meanwhile")),
-            _ => Err(Failure::local("cannot read it", &error)),
+            _ => Err(TransferError::local("cannot read it", &error)),
         };
     }
 }

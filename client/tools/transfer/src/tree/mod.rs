@@ -1,0 +1,292 @@
+//! Copies, removes and restores all files under a directory or a prefix.
+//!
+//! The constructors of [`Transfer`] check whatever would fail every file, and [`Transfer::run`] makes
+//! one pass. The files are independent concurrent calls on one client, which combines the small
+//! files into batches.
+
+mod compare;
+mod content;
+mod download;
+mod filter;
+mod job;
+mod named_files;
+mod pass;
+mod reencrypt;
+mod removals;
+mod report;
+mod unfinished;
+mod upload;
+mod versions;
+mod walk;
+
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use wmall_client::{Client, PutOptions};
+use wmall_manifest::check_chunk_size;
+use wmall_proto::ErrorCode;
+
+use crate::error::TransferError;
+use compare::Objects;
+use job::{Job, Matches, Workers};
+use report::Report;
+use versions::Versions;
+
+pub use filter::{Filter, Pattern};
+pub use job::{Direction, Remote};
+pub use named_files::NamedFiles;
+pub use pass::PassResult;
+pub use reencrypt::{KeyUse, ReencryptOptions, Reencrypted, reencrypt};
+pub use removals::Limit;
+pub use report::{FileProblem, Observer, PlannedChange, TransferSummary};
+pub use versions::ALL_VERSIONS;
+
+/// The options of [`Transfer::sync`].
+pub struct SyncOptions {
+    pub direction: Direction,
+    pub filter: Filter,
+    /// The options of every upload, without the object name.
+    pub put: PutOptions,
+    /// If set, files that exist only in the destination are removed, up to this limit.
+    pub delete: Option<Limit>,
+    /// Files that the source must have. They show that its disk is mounted.
+    pub markers: Vec<String>,
+    /// How long a file must be unchanged before it is uploaded.
+    pub min_age: Option<Duration>,
+    /// Whether to purge the replaced version of a file that has only grown.
+    pub purges_grown: bool,
+    /// Whether the caller will run many passes.
+    pub is_watched: bool,
+    pub dry_run: bool,
+}
+
+/// A change to the objects or the removed versions under a prefix.
+pub enum PrefixChange {
+    /// Removes the objects, with `purge` permanently.
+    Remove { purge: bool },
+    /// Restores the newest version in this range of each name that is not in use.
+    Restore(RangeInclusive<u64>),
+    /// Permanently deletes the removed versions.
+    PurgeRemoved,
+}
+
+enum Operation {
+    Copy(Direction),
+    Sync {
+        direction: Direction,
+        delete: Option<Limit>,
+    },
+    UploadFiles(NamedFiles),
+    Change(PrefixChange),
+}
+
+/// An operation on many files that is ready to run.
+pub struct Transfer {
+    job: Arc<Job>,
+    operation: Operation,
+}
+
+impl Transfer {
+    fn new(job: impl Into<Arc<Job>>, operation: Operation) -> Self {
+        Self {
+            job: job.into(),
+            operation,
+        }
+    }
+
+    /// Prepares to upload the new and changed files of a directory.
+    pub async fn upload(
+        client: Client,
+        directory: PathBuf,
+        remote: Remote,
+        options: PutOptions,
+    ) -> Result<Self, TransferError> {
+        let mut job = upload_job(client, directory, remote, options).await?;
+        job.renews_key = true;
+        Ok(Self::new(job, Operation::Copy(Direction::Upload)))
+    }
+
+    /// Prepares to upload a list of files.
+    pub async fn upload_files(
+        client: Client,
+        files: NamedFiles,
+        remote: Remote,
+        options: PutOptions,
+    ) -> Result<Self, TransferError> {
+        let job = upload_job(client, PathBuf::new(), remote, options).await?;
+        Ok(Self::new(job, Operation::UploadFiles(files)))
+    }
+
+    /// Prepares to download the new and changed objects under a prefix, which must not be empty.
+    pub async fn download(
+        client: Client,
+        directory: PathBuf,
+        remote: Remote,
+    ) -> Result<Self, TransferError> {
+        let job = Arc::new(Job::new(client, directory, remote));
+        require_objects(&job).await?;
+        Ok(Self::new(job, Operation::Copy(Direction::Download)))
+    }
+
+    /// Prepares to make a directory match a prefix, or the reverse.
+    pub async fn sync(
+        client: Client,
+        directory: PathBuf,
+        remote: Remote,
+        options: SyncOptions,
+    ) -> Result<Self, TransferError> {
+        let mut job = upload_job(client, directory, remote, options.put).await?;
+
+        if options.purges_grown && !options.dry_run {
+            // An empty purge checks the scope.
+            let allowed = job
+                .client
+                .purge(job.remote.bucket.clone(), Vec::new())
+                .await;
+            allowed.map_err(|error| {
+                TransferError::from(error)
+                    .hint("--purge-grown needs the admin scope; nothing was copied")
+            })?;
+        }
+
+        job.filter = options.filter;
+        job.dry_run = options.dry_run;
+        job.matches = options.is_watched.then(Matches::default);
+        job.markers = options.markers;
+        job.min_age = options.min_age;
+        job.purges_grown = options.purges_grown;
+
+        let operation = Operation::Sync {
+            direction: options.direction,
+            delete: options.delete,
+        };
+        Ok(Self::new(job, operation))
+    }
+
+    /// Prepares a change under a prefix. Fails if there is nothing to remove or to restore.
+    pub async fn change(
+        client: Client,
+        remote: Remote,
+        change: PrefixChange,
+        dry_run: bool,
+    ) -> Result<Self, TransferError> {
+        let mut job = Job::new(client, PathBuf::new(), remote);
+        job.dry_run = dry_run;
+        let job = Arc::new(job);
+
+        match &change {
+            PrefixChange::Remove { .. } => require_objects(&job).await?,
+            PrefixChange::Restore(range) => require_versions(&job, range.clone()).await?,
+            PrefixChange::PurgeRemoved => {}
+        }
+
+        Ok(Self::new(job, Operation::Change(change)))
+    }
+
+    pub fn is_dry_run(&self) -> bool {
+        self.job.dry_run
+    }
+
+    /// Makes one pass over the files. Returns an error only if the observer does.
+    pub async fn run(&self, observer: Arc<dyn Observer>) -> Result<PassResult, TransferError> {
+        self.job.matches.iter().for_each(Matches::start_pass);
+
+        let report = Report::new(observer, self.job.dry_run);
+        pass::run(&self.job, report, async |workers| {
+            self.start_files(workers).await
+        })
+        .await
+    }
+
+    /// Closes the client's connections.
+    pub async fn close(&self) {
+        self.job.client.close().await;
+    }
+
+    async fn start_files(&self, workers: &mut Workers) -> Result<(), TransferError> {
+        let job = &self.job;
+        match &self.operation {
+            Operation::Copy(direction) => pass::copy(job, workers, *direction, None).await,
+            Operation::Sync { direction, delete } => {
+                match direction {
+                    Direction::Upload => check_source(&job.directory)?,
+                    // A restored cluster could replace local files with their older content.
+                    Direction::Download if !job.dry_run => job.client.check_reviewed().await?,
+                    Direction::Download => {}
+                }
+                pass::copy(job, workers, *direction, *delete).await
+            }
+            Operation::UploadFiles(files) => files.upload(job, workers).await,
+            Operation::Change(PrefixChange::Remove { purge }) => {
+                let mut objects = Objects::new(job);
+                while let Some((name, object)) = objects.next().await? {
+                    let remove = |name, _| upload::remove(job.clone(), name, object, *purge);
+                    workers.start(name, Some(0), remove).await?;
+                }
+                Ok(())
+            }
+            Operation::Change(PrefixChange::Restore(range)) => {
+                versions::restore_all(job, Versions::new(job, range.clone()), workers).await
+            }
+            Operation::Change(PrefixChange::PurgeRemoved) => {
+                versions::purge_all(job, Versions::new(job, ALL_VERSIONS), &workers.report).await
+            }
+        }
+    }
+}
+
+/// Rejects what would fail every upload: an invalid chunk size or an unknown bucket.
+async fn upload_job(
+    client: Client,
+    directory: PathBuf,
+    remote: Remote,
+    options: PutOptions,
+) -> Result<Job, TransferError> {
+    options
+        .chunk_size
+        .map(check_chunk_size)
+        .transpose()
+        .map_err(wmall_client::ClientError::from)?;
+    let mut job = Job::new(client, directory, remote);
+    job.client.bucket(job.remote.bucket.clone()).await?;
+    job.put = options;
+    Ok(job)
+}
+
+/// Checks that the source directory of an upload can be read.
+pub fn check_source(directory: &Path) -> Result<(), TransferError> {
+    let failed = |error| {
+        TransferError::local(
+            format!("cannot read the directory {}", directory.display()),
+            &error,
+        )
+    };
+    std::fs::read_dir(directory).map(drop).map_err(failed)
+}
+
+async fn require_objects(job: &Arc<Job>) -> Result<(), TransferError> {
+    let mut objects = Objects::new(job);
+    if objects.has_next().await? {
+        return Ok(());
+    }
+    let Remote { bucket, prefix } = &job.remote;
+    Err(TransferError::new(
+        ErrorCode::NotFound,
+        format!("there are no objects under {bucket}/{prefix}"),
+    )
+    .hint(format!(
+        "`wmall ls {bucket} --delimiter /` lists the top level of the bucket"
+    )))
+}
+
+async fn require_versions(job: &Job, range: RangeInclusive<u64>) -> Result<(), TransferError> {
+    if Versions::new(job, range).peek().await?.is_some() {
+        return Ok(());
+    }
+
+    let reason = "there are no such removed versions; they may have expired or been restored";
+    Err(TransferError::new(ErrorCode::NotFound, reason)
+        .hint("`wmall ls --removed` lists the versions that can be restored"))
+}

@@ -1,0 +1,103 @@
+//! Runs one pass over the files of a transfer, and collects its result.
+
+use std::sync::Arc;
+
+use wmall_tasks::SpawnBoxed;
+
+use super::compare::{Files, Objects};
+use super::job::{Direction, Job, Workers};
+use super::removals::{Limit, Removals};
+use super::report::{Report, TransferSummary};
+use super::walk::Local;
+use super::{download, upload, versions};
+use crate::error::TransferError;
+
+/// The result of one pass. A pass that stops early still has a summary of the files so far.
+pub struct PassResult {
+    pub summary: TransferSummary,
+    /// The error that stopped the pass, if any. The failures of single files are in the summary.
+    pub ended: Result<(), TransferError>,
+}
+
+/// Makes one pass over all files. A second task counts them for the progress bar.
+pub(super) async fn copy(
+    job: &Arc<Job>,
+    workers: &mut Workers,
+    direction: Direction,
+    delete: Option<Limit>,
+) -> Result<(), TransferError> {
+    job.check_markers(direction).await?;
+    let planned = if delete.is_some() {
+        Removals::plan(job, direction).await?
+    } else {
+        Removals::default()
+    };
+    job.check_markers(direction).await?;
+    // New files are copied even if too many would be removed.
+    let within_limit = delete.map_or(Ok(()), |limit| planned.check(limit));
+    let removals = if within_limit.is_ok() || job.dry_run {
+        planned
+    } else {
+        Removals::default()
+    };
+    let mut counting = tokio::task::JoinSet::new();
+    if workers.report.shows_progress() {
+        counting.spawn_boxed(count(job.clone(), workers.report.clone(), direction));
+    }
+    match direction {
+        Direction::Upload => upload::pass(job, workers, &removals).await?,
+        Direction::Download => download::pass(job, workers, &removals).await?,
+    }
+    within_limit
+}
+
+async fn count(
+    job: Arc<Job>,
+    report: Arc<Report>,
+    direction: Direction,
+) -> Result<(), TransferError> {
+    let mut files = 0;
+    let mut bytes = 0u64;
+    let mut add = |size| {
+        files += 1;
+        bytes = bytes.saturating_add(size);
+    };
+    if direction == Direction::Upload {
+        let mut all = Files::new(&job);
+        while let Some((_, local)) = all.next().await? {
+            if let Local::File(stamp) = local {
+                add(stamp.size);
+            }
+        }
+    } else {
+        let mut all = Objects::new(&job);
+        while let Some((_, object)) = all.next().await? {
+            add(object.size);
+        }
+    }
+    report.set_total(files, bytes);
+    Ok(())
+}
+
+/// Runs `work`, and waits for the files that it started. Returns their summary, and the error that ended the work
+/// early, if any.
+pub(super) async fn run(
+    job: &Job,
+    report: Arc<Report>,
+    work: impl AsyncFnOnce(&mut Workers) -> Result<(), TransferError>,
+) -> Result<PassResult, TransferError> {
+    let mut workers = Workers::new(report.clone());
+    let started = work(&mut workers).await;
+    let finished = workers.finish().await;
+    let undo = if report.can_undo() {
+        versions::undo_command(job, &report).await
+    } else {
+        Ok(None)
+    };
+    let mut summary = report.finish()?;
+    let found = undo.map(|undo| summary.undo = undo);
+    Ok(PassResult {
+        summary,
+        ended: started.and(finished).and(found),
+    })
+}

@@ -1,0 +1,234 @@
+//! Counts a sealed bucket's objects by key, and moves them to the current key.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_client::{Client, KeyringChange, SealKeys};
+use wmall_proto::file::TrashEntry;
+use wmall_proto::ids::to_hex;
+use wmall_proto::versions::{KEPT_MS, Versioning};
+use wmall_proto::{BucketName, ErrorCode, FileId};
+
+use super::compare::Objects;
+use super::job::{Job, Remote, Workers};
+use super::pass::{self, PassResult};
+use super::report::{Observer, Outcome, Report, TransferSummary};
+use super::versions::{ALL_VERSIONS, Versions};
+use crate::error::TransferError;
+
+/// The options of [`reencrypt`].
+#[derive(Clone, Copy)]
+pub struct ReencryptOptions {
+    /// Only count the objects and removed versions of each key.
+    pub dry_run: bool,
+    /// Permanently delete the removed versions that have an earlier key.
+    pub purge_removed: bool,
+    /// Whether the caller will make the keyring strict afterwards.
+    pub strict: bool,
+}
+
+/// What one key has sealed.
+#[derive(Clone, Default, Serialize, JsonSchema)]
+pub struct KeyUse {
+    pub objects: u64,
+    pub removed_versions: u64,
+}
+
+/// The result of `seal reencrypt`.
+#[derive(Serialize, JsonSchema)]
+pub struct Reencrypted {
+    pub current_key: String,
+    /// The counts after the command, by key id. `unknown` counts the files that no key of the bucket has sealed.
+    pub keys: BTreeMap<String, KeyUse>,
+    pub summary: TransferSummary,
+    /// Number of noncurrent versions that still have an earlier key.
+    #[serde(skip)]
+    pub kept_versions: u64,
+    /// Whether the keyring was strict already.
+    #[serde(skip)]
+    pub was_strict: bool,
+}
+
+struct Pass {
+    job: Arc<Job>,
+    /// The ids of the keys, the current one last.
+    ids: Vec<[u8; 8]>,
+    purges: bool,
+    /// Number of noncurrent versions with an earlier key.
+    kept: AtomicU64,
+    counts: Mutex<BTreeMap<String, KeyUse>>,
+}
+
+impl Pass {
+    fn current(&self) -> [u8; 8] {
+        self.ids.last().copied().unwrap_or_default()
+    }
+
+    fn count(&self, id: [u8; 8], add: impl FnOnce(&mut KeyUse)) {
+        let key = if self.ids.contains(&id) {
+            to_hex(&id)
+        } else {
+            "unknown".into()
+        };
+        add(self
+            .counts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(key)
+            .or_default());
+    }
+
+    async fn object(
+        self: Arc<Self>,
+        name: String,
+        file: FileId,
+        size: u64,
+    ) -> Result<Outcome, TransferError> {
+        let id = self.job.client.key_id(file).await?;
+        if id == self.current() || self.job.dry_run {
+            self.count(id, |key| key.objects += 1);
+            return Ok(Outcome::Unchanged);
+        }
+        let (bucket, name) = self.job.remote.object(&name)?;
+        let moved = match self.ids.contains(&id) {
+            true => self.job.client.reencrypt(&bucket, &name).await.map_err(TransferError::from),
+            false => Err(TransferError::new(ErrorCode::Corrupt, "no key of the bucket has sealed it")
+                .hint("if another copy of the keyring has the key, add it with `wmall seal restore --from`")),
+        };
+        self.count(if moved.is_ok() { self.current() } else { id }, |key| {
+            key.objects += 1
+        });
+        moved.map(|()| Outcome::Uploaded(size))
+    }
+
+    async fn version(
+        self: Arc<Self>,
+        name: String,
+        entry: TrashEntry,
+    ) -> Result<Outcome, TransferError> {
+        let id = match self.job.client.key_id(entry.record.object.file).await {
+            Err(error) if error.code() == ErrorCode::NotFound => {
+                return Ok(Outcome::Skipped("it has expired"));
+            }
+            id => id?,
+        };
+        let is_kept = entry.record.due_ms == KEPT_MS;
+        self.kept
+            .fetch_add((is_kept && id != self.current()).into(), Relaxed);
+        if id == self.current() || is_kept || !self.purges || !self.ids.contains(&id) {
+            self.count(id, |key| key.removed_versions += 1);
+            return Ok(Outcome::Unchanged);
+        }
+        let (bucket, name) = self.job.remote.object(&name)?;
+        Ok(self
+            .job
+            .client
+            .purge(bucket, vec![(name, entry.version)])
+            .await
+            .map(|()| Outcome::Removed)?)
+    }
+
+    async fn run(self: &Arc<Self>, workers: &mut Workers) -> Result<(), TransferError> {
+        let mut objects = Objects::new(&self.job);
+        while let Some((name, object)) = objects.next().await? {
+            workers
+                .start(name, Some(object.size), |name, _| {
+                    self.clone().object(name, object.file, object.size)
+                })
+                .await?;
+        }
+        workers.finish().await?;
+        let mut versions = Versions::new(&self.job, ALL_VERSIONS);
+        while let Some((name, entry)) = versions.next().await? {
+            workers
+                .start(name, Some(entry.record.object.size), |name, _| {
+                    self.clone().version(name, entry)
+                })
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the bucket's keys. A key of release 0.2.0 is rotated first, so that the objects get bindings.
+async fn keys(job: &Job) -> Result<SealKeys, TransferError> {
+    let bucket = &job.remote.bucket;
+    let read = async || {
+        job.client
+            .seal_keys(bucket)
+            .await?
+            .ok_or_else(|| TransferError::usage(format!("bucket {bucket} is not sealed")))
+    };
+    if !job.dry_run && !job.client.supports_attributes().await? {
+        return Err(
+            TransferError::new(ErrorCode::Unsupported, "this needs feature level 7")
+                .hint("run `wmall upgrade finalize`"),
+        );
+    }
+    if !job.dry_run && !read().await?.binds() {
+        job.client
+            .change_keyring(bucket, KeyringChange::Rotate(Vec::new()))
+            .await?;
+    }
+    read().await
+}
+
+/// Encrypts a sealed bucket's objects again with its current key.
+pub async fn reencrypt(
+    client: Client,
+    bucket: BucketName,
+    options: ReencryptOptions,
+    observer: Arc<dyn Observer>,
+) -> Result<Reencrypted, TransferError> {
+    let remote = Remote {
+        bucket: bucket.clone(),
+        prefix: String::new(),
+    };
+    let mut job = Job::new(client, PathBuf::new(), remote);
+    job.dry_run = options.dry_run;
+    if !options.dry_run
+        && matches!(
+            job.client.versioning(bucket.clone()).await?,
+            Versioning::Locking(Some(_))
+        )
+    {
+        return Err(TransferError::new(
+            ErrorCode::Locked,
+            "the bucket's default retention would lock every rewritten object again",
+        )
+        .hint("remove the default with S3's PutObjectLockConfiguration while this runs"));
+    }
+    let keys = keys(&job).await?;
+    if options.strict {
+        // Running writers use an earlier key for up to two seconds. Their objects must be in the listing.
+        tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    }
+    let pass = Arc::new(Pass {
+        job: Arc::new(job),
+        ids: keys.ids(),
+        purges: options.purge_removed,
+        kept: 0.into(),
+        counts: Mutex::default(),
+    });
+    let report = Report::new(observer, false);
+    let PassResult { summary, ended } =
+        pass::run(&pass.job, report, async |workers| pass.run(workers).await).await?;
+    ended?;
+    let counts = pass
+        .counts
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone();
+
+    Ok(Reencrypted {
+        current_key: to_hex(&pass.current()),
+        keys: counts,
+        summary,
+        kept_versions: pass.kept.load(Relaxed),
+        was_strict: keys.is_strict(),
+    })
+}
