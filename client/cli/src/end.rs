@@ -50,6 +50,7 @@ impl Watched {
                         | MetaCommand::Snapshot(SnapshotCommand::Restore { .. })
                 ))
         );
+
         Self {
             signals: !lives_on,
             stdout: !changes_folders,
@@ -87,13 +88,15 @@ fn watch_signals() {
         if ignored & 1 << (number - 1) != 0 {
             continue;
         }
+
         // If no handler can be installed, the signal still terminates the process, but leaves unfinished
         // files behind.
         if let Ok(mut signal) = signal(kind) {
             wmall_tasks::spawn(async move {
                 signal.recv().await;
                 wmall_runtime::out_file::remove_all();
-                // Terminate by the signal itself, because a shell aborts a loop only if its child did so.
+                // Die from the signal instead of exiting, because a shell aborts a loop only if a
+                // signal killed its child.
                 let _ = signal_hook::low_level::emulate_default_handler(number);
                 std::process::exit(i32::from(by_signal(number)))
             });
@@ -115,6 +118,7 @@ fn watch_stdout() {
     if stdout.is_terminal() {
         return;
     }
+
     loop {
         // `poll` always reports errors and hang-ups, so no events are requested.
         let mut fds = [PollFd::from_borrowed_fd(stdout.as_fd(), PollFlags::empty())];
@@ -156,6 +160,7 @@ mod tests {
                 "{line}"
             );
         }
+
         for line in [
             "wmall data-node init",
             "wmall validator snapshot",
@@ -171,6 +176,7 @@ mod tests {
                 "{line}"
             );
         }
+
         for line in [
             "wmall data-node run",
             "wmall metadata-node run",

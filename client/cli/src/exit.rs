@@ -67,6 +67,7 @@ pub(crate) struct Failure {
     request: Option<String>,
 }
 
+/// The result of a command, or of one of its steps.
 pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 
 impl Failure {
@@ -81,6 +82,7 @@ impl Failure {
         }
     }
 
+    /// Sets the advice that is printed after `try:`.
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = hint.into();
         self
@@ -149,12 +151,14 @@ impl Failure {
         let Some((id, until_ms)) = transaction else {
             return self;
         };
+
         // The formatter fails beyond the year 9999, and a signed file can contain any time.
         let until = UNIX_EPOCH + Duration::from_secs(until_ms.div_ceil(1000).min(253_402_300_799));
         self.reason += &format!(
             "; it can still execute until {}",
             humantime::format_rfc3339_seconds(until)
         );
+
         self.hint(format!(
             "do not pay again while `wmall chain tx {id}` reports it as pending"
         ))
@@ -175,7 +179,7 @@ impl Failure {
         Self::new(code, why, FAILED)
     }
 
-    /// An action that fails on the ledger with this result code.
+    /// Creates an error for an action that fails on the ledger with the result code `code`.
     pub(crate) fn of_result(code: u16, why: impl Display) -> Self {
         let result = wmall_chain_runtime::result_code(code);
         let why = why.to_string().replace(char::is_control, " ");
@@ -249,7 +253,7 @@ impl Failure {
         }
     }
 
-    /// Converts a failure to print into the error that stops a transfer.
+    /// Converts an error from writing the output into a `TransferError`, which stops the transfer.
     pub(crate) fn into_output_error(self) -> TransferError {
         let code = match self.exit {
             STDOUT_CLOSED => TransferCode::OutputClosed,
@@ -273,11 +277,13 @@ impl Failure {
         if self.exit == STDOUT_CLOSED {
             return ExitCode::from(self.exit);
         }
+
         // Omit the request id for a local error, because no node has logged it.
         let is_local = self.code == "local" || [USAGE, BAD_CONFIG].contains(&self.exit);
         let request = RequestTag::sent()
             .filter(|_| !is_local)
             .map(|id| id.to_string());
+
         let Self {
             code,
             reason,
@@ -301,6 +307,7 @@ impl Failure {
                 eprintln!("{}", json!({ "error": Self { request, ..self.clone() } }));
             }
         }
+
         ExitCode::from(*exit)
     }
 }
@@ -414,6 +421,7 @@ impl From<MailError> for Failure {
             Some(MailCode::BadConfig) => BAD_CONFIG,
             _ => FAILED,
         };
+
         let [code, reason, hint] =
             [error.code, error.reason, error.hint].map(|text| text.replace(char::is_control, " "));
         Self::new(code, reason, exit).hint(hint)
@@ -429,6 +437,7 @@ impl From<InvalidDraft> for Failure {
             InvalidDraft::UnreadableAmounts => Self::check("bad_proof", error.to_string()),
             _ => Self::usage(error),
         };
+
         failure.hint(match error {
             InvalidDraft::OtherChain => "choose that chain's configuration with --config",
             InvalidDraft::Complete => "send it with `chain submit`",

@@ -21,6 +21,7 @@ fn main() -> ExitCode {
     wmall_runtime::memory::use_small_pages();
     let args = args::parse();
     let format = args.output;
+
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -30,14 +31,17 @@ fn main() -> ExitCode {
             return exit::Failure::local("cannot start the runtime", &error).report(format);
         }
     };
+
     let outcome = runtime.block_on(async {
         end::watch(&args.command);
         cmd::run(args).await
     });
+
     // A blocking read from a terminal or pipe must not keep the process alive.
     runtime.shutdown_timeout(std::time::Duration::from_millis(200));
     // Flush traces only after the runtime has shut down, because its tasks keep the root span open.
     wmall_traces::finish();
+
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(format),

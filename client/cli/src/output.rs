@@ -29,6 +29,7 @@ impl Format {
             },
             Self::Yaml => serde_yaml_ng::to_string(value).map_err(|e| failed(&e))?,
         };
+
         line(text.trim_end())
     }
 }
@@ -101,7 +102,8 @@ impl Listing {
         text(&self.page_text(items, row)?)
     }
 
-    /// Prints all pages of a list. `fetch` gets the last item of the previous page.
+    /// Prints all pages of a list. `fetch` receives the last item of the previous page, and returns
+    /// an empty page at the end.
     pub(crate) async fn after_last<T: Serialize + JsonSchema>(
         mut self,
         fetch: impl AsyncFn(Option<T>) -> Result<Vec<T>, Failure>,
@@ -115,7 +117,8 @@ impl Listing {
         self.end()
     }
 
-    /// Prints all pages of a list that is ordered by id. `fetch` returns the items from an id on.
+    /// Prints all pages of a list that is ordered by id. `fetch` returns the page that starts at
+    /// the given id.
     pub(crate) async fn by_id<T: Serialize + JsonSchema, Id: TryFrom<u64>>(
         mut self,
         fetch: impl AsyncFn(Id) -> Result<Vec<T>, Failure>,
@@ -127,6 +130,7 @@ impl Listing {
             let Ok(first_id) = Id::try_from(from) else {
                 return self.end();
             };
+
             let page = fetch(first_id).await?;
             self.page(&page, &row)?;
             match page.last().and_then(|last| id(last).checked_add(1)) {
@@ -150,10 +154,12 @@ impl Listing {
         if items.is_empty() {
             return Ok(String::new());
         }
+
         let first = !std::mem::replace(&mut self.any, true);
         Ok(match self.format {
             Format::Table => self.rows_text(items.iter().map(row)),
             Format::Json => {
+                // Strip each page's brackets, so that the pages form one JSON array.
                 let page = serde_json::to_string_pretty(items).map_err(|e| failed(&e))?;
                 let inner = page
                     .strip_prefix('[')
@@ -174,6 +180,7 @@ impl Listing {
         if self.widths.is_none() {
             table.set_header(self.columns.iter().map(|c| c.to_uppercase()));
         }
+
         let widths = self.widths.take().unwrap_or_default();
         let padded = |(i, cell): (usize, String)| {
             let width = widths.get(i).copied().unwrap_or(0);
@@ -182,6 +189,7 @@ impl Listing {
         for row in rows {
             table.add_row(row.into_iter().enumerate().map(padded));
         }
+
         self.widths = Some(
             table
                 .column_max_content_widths()
@@ -204,7 +212,8 @@ impl Listing {
     }
 }
 
-/// Replaces control characters, so that text from users cannot control the terminal.
+/// Replaces control characters, including the bidirectional ones that reorder text, so that
+/// untrusted text cannot control the terminal.
 pub(crate) fn printable(text: &str) -> String {
     let reorders = |letter| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     text.replace(
@@ -274,11 +283,13 @@ mod tests {
         let json = serde_json::to_string_pretty(&all).unwrap() + "\n";
         let yaml = serde_yaml_ng::to_string(&all).unwrap();
         let lines = json_lines(&all).unwrap() + "\n";
+
         let formats = [Format::Table, Format::Json, Format::Jsonl, Format::Yaml];
         for (format, whole) in formats.into_iter().zip([columns, json, lines, yaml]) {
             assert_eq!(in_pages(format, &[&all]), whole);
             assert_eq!(in_pages(format, &[&all[..2], &[], &all[2..]]), whole);
         }
+
         let header = table(&["one", "two"], []) + "\n";
         for (format, empty) in [
             (Format::Table, header.as_str()),

@@ -35,6 +35,7 @@ impl Shown {
         };
         let bar = ProgressBar::with_draw_target(None, target);
         let last_line = (!quiet && !is_terminal).then(|| Mutex::new(Instant::now()));
+
         let shown = Self(Arc::new(Display {
             bar,
             in_bytes,
@@ -60,6 +61,7 @@ impl Shown {
         if let Ok(style) = ProgressStyle::with_template(style) {
             self.0.bar.set_style(style);
         }
+
         if total > 0 {
             self.0.bar.set_length(total);
         }

@@ -13,7 +13,7 @@ pub(crate) fn parse_file(text: &str) -> Result<FileId, String> {
         .map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }
 
-/// Reads a variant of an enum by its name in JSON.
+/// Parses an enum variant from its JSON name. Accepts hyphens in place of underscores.
 pub(crate) fn parse_choice<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_value(text.replace('-', "_").into()).map_err(|why| why.to_string())
 }
@@ -53,6 +53,7 @@ pub(crate) fn suggest_recursive(error: ClientError, name: &str) -> Failure {
     }
 }
 
+/// Parses `BUCKET/NAME`. The name is `None` if nothing follows the slash.
 pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>), String> {
     let (bucket, name) = text
         .split_once('/')
@@ -61,6 +62,7 @@ pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>
     if name.is_empty() {
         return Ok((bucket, None));
     }
+
     Ok((
         bucket,
         Some(ObjectName::new(name).map_err(|e| e.to_string())?),
@@ -95,14 +97,17 @@ pub(crate) fn parse_quota(text: &str) -> Result<Quota, String> {
         .map_err(|_| format!("{text:?} is neither a number nor `none`"))
 }
 
+/// Parses an inclusive byte range, `A-B` or the open-ended `A-`.
 pub(crate) fn parse_range(text: &str) -> Result<(u64, Option<u64>), String> {
     let malformed =
         || format!("{text:?} is not a range; write A-B (inclusive), or A- to read to the end");
+
     let (first, last) = text.split_once('-').ok_or_else(malformed)?;
     let first: u64 = first.parse().map_err(|_| malformed())?;
     if last.is_empty() {
         return Ok((first, None));
     }
+
     let last: u64 = last.parse().map_err(|_| malformed())?;
     if last < first {
         return Err(format!("the range {text} ends before it starts"));
@@ -132,7 +137,7 @@ pub(crate) fn parse_retention(text: &str) -> Result<std::time::Duration, String>
     parse_duration(text).map_err(|error| format!("{error}, or write `forever`"))
 }
 
-/// Parses what precedes the first slash of `BUCKET/NAME`.
+/// Parses a bucket name. Gives a specific error for a URL such as `s3://BUCKET`.
 pub(crate) fn parse_bucket(text: &str) -> Result<BucketName, String> {
     match text.split_once(':') {
         Some((scheme, _)) => Err(format!(

@@ -1,4 +1,4 @@
-//! What nearly every command of the ledger uses.
+//! Imports that nearly every ledger command needs.
 
 pub(crate) use std::path::{Path, PathBuf};
 pub(crate) use std::time::Duration;

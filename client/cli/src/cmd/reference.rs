@@ -47,7 +47,8 @@ fn table<const N: usize>(
     }
 }
 
-/// Lists the name, the fields and the description of each variant in an enum's schema. A struct has one, without a name.
+/// Lists the name, fields and description of each variant in an enum's schema. A struct is listed
+/// as a single unnamed variant.
 fn variants(schema: &Value) -> Vec<[String; 3]> {
     let keys = |object: &Value| {
         Vec::from_iter(
@@ -65,6 +66,7 @@ fn variants(schema: &Value) -> Vec<[String; 3]> {
             .unwrap_or_default()
             .to_string()
     };
+
     let variant = |one: &Value| match one["properties"]
         .as_object()
         .and_then(|all| all.values().next())
@@ -79,6 +81,7 @@ fn variants(schema: &Value) -> Vec<[String; 3]> {
             about(one),
         ],
     };
+
     match schema["oneOf"].as_array() {
         Some(all) => all.iter().map(variant).collect(),
         None => Vec::from_iter(
@@ -99,6 +102,7 @@ fn commands() -> String {
             .render_long_help();
         format!("\n{} {name}\n\n```text\n{help}```\n", "#".repeat(level))
     };
+
     let others = all_commands(&root).into_iter().map(|(words, command)| {
         section(
             2 + words.matches(' ').count(),
@@ -114,6 +118,7 @@ fn modules() -> String {
     let schemas = wmall_chain_runtime::schemas(&mut generator);
     let mut all = Vec::from_iter(schemas["modules"].as_object().into_iter().flatten());
     all.sort_by_key(|(_, module)| module["number"].as_u64());
+
     let mut page = String::from(
         "\nNames and fields are those of the JSON. `rpc.discover` returns the full schemas.\n",
     );
@@ -132,6 +137,7 @@ fn modules() -> String {
             );
         }
     }
+
     page
 }
 
@@ -146,6 +152,7 @@ fn parameters() -> String {
             one.about.into(),
         ]
     });
+
     "\n`wmall chain council parameters` shows and changes their values. The fees and the sizes of blocks are \
      [parameters of the chain itself](../configuration.md#chaintoml).\n"
         .to_string()
@@ -165,6 +172,7 @@ fn errors() -> String {
             one.hint.into(),
         ]
     });
+
     let of_cli = table(
         ["code", "meaning"],
         CLI_CODES
@@ -176,6 +184,7 @@ fn errors() -> String {
         ["result", "name", "code", "cause", "what to try"],
         of_ledger,
     );
+
     format!(
         "\n## Command line\n{of_cli}\n## Store\n{of_store}\n## Ledger\n\nA receipt has the result. A JSON error has the `name` and the `code`.\n{of_ledger}"
     )

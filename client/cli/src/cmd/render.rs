@@ -54,6 +54,7 @@ pub(crate) fn disks(nodes: &[NodeStatus]) -> String {
             d.dirty_groups.to_string(),
         ]
     };
+
     let all = nodes
         .iter()
         .flat_map(|n| n.disks.iter().map(move |d| (n, d)));
@@ -133,6 +134,7 @@ pub(crate) fn describe(summary: &SnapshotSummary) -> String {
         buckets,
         troubles,
     } = audit;
+
     let mut text = format!(
         "cluster  {cluster}\nindex    {index}\nbuckets  {buckets}\nobjects  {objects}\nfiles    {files}\n\
          chunks   {chunks}\n"
@@ -185,6 +187,7 @@ pub(crate) fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRu
         Action::PruneMarkers => "prune delete markers".into(),
         Action::AbortUploads => "abort uploads".into(),
     }];
+
     if let RuleVersions::Noncurrent { keep } = filter.versions {
         parts.push("noncurrent versions".into());
         parts.extend((keep > 0).then(|| format!("except the newest {keep}")));
@@ -207,6 +210,7 @@ pub(crate) fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRu
     );
     parts.extend(filter.from_ms.map(|ms| format!("from {}", time(ms))));
     parts.extend(filter.is_disabled.then(|| "disabled".into()));
+
     parts.join(", ")
 }
 

@@ -71,6 +71,7 @@ fn document() -> Value {
         definitions,
         of_command: Map::new(),
     };
+
     all.add::<Failure>(&["error"]);
     all.add::<LogLine>(&["log"]);
     of_actions(&mut all, &crate::args::command(), "");
@@ -81,6 +82,7 @@ fn document() -> Value {
     of_equity_and_mall(&mut all);
     of_privacy(&mut all);
     of_extensions(&mut all);
+
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Output of wmall commands with -o json, version 1",
@@ -108,6 +110,7 @@ pub(crate) fn text() -> String {
         };
         format!("  {}: {text}", Value::from(name.as_str()))
     };
+
     let members: Vec<String> = document()
         .as_object()
         .into_iter()
@@ -117,13 +120,15 @@ pub(crate) fn text() -> String {
     format!("{{\n{}\n}}", members.join(",\n"))
 }
 
-/// Adds the outputs that follow from the options of a command that sends a transaction or drafts a decision.
+/// Registers the outputs of `command` and its subcommands that send a transaction or draft a
+/// decision. Such commands are recognised by their options.
 fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
     let has = |option: &str| {
         command
             .get_arguments()
             .any(|known| known.get_id() == option)
     };
+
     if has("skip_simulation") {
         all.add::<receipt::Done>(&[name]);
         all.add::<transaction::Ordered>(&[name]);
@@ -137,6 +142,7 @@ fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
     {
         all.add::<council::Decision>(&[name]);
     }
+
     for inner in command.get_subcommands() {
         of_actions(
             all,
@@ -381,6 +387,7 @@ mod tests {
         let document = document();
         let root = command();
         let names = document["properties"].as_object().unwrap().keys();
+
         for name in names.filter(|name| !["error", "log"].contains(&name.as_str())) {
             let mut found = Some(&root);
             for word in name.split(' ') {
@@ -394,6 +401,7 @@ mod tests {
     fn schema_file_is_up_to_date() {
         let text = text() + "\n";
         assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), document());
+
         let known = include_str!("../../../../docs/schemas.json");
         assert!(
             text == known,

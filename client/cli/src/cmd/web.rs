@@ -76,6 +76,7 @@ fn parse_url(text: &str) -> Result<String, &'static str> {
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte))
     };
+
     host.is_some_and(is_host)
         .then(|| text.to_lowercase())
         .ok_or("write http:// or https://, a host and an optional port, without a path")
@@ -111,7 +112,7 @@ pub(crate) enum WalletCommand {
     },
 }
 
-/// Opens the store if the configuration has an identity for it.
+/// Opens a store client, or returns `None` if the configuration lists no metadata nodes.
 async fn store(context: &Context) -> Result<Option<Client>, Failure> {
     if context.client_config()?.metadata.is_empty() {
         Ok(None)
@@ -145,12 +146,14 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
             let (url, response) =
                 sign_challenge(&challenge, &key, &account.unwrap_or(key.account()))
                     .ok_or_else(invalid)?;
+
             context.confirm(format!(
                 "paste this response only into the page at {url}; whoever has it can see your account"
             ));
             return line(&response);
         }
     };
+
     let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles {
         certificate,
         key,
@@ -168,6 +171,7 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
         ))
         .hint("add --url"));
     }
+
     let failed = |error: std::io::Error| {
         Failure::local(format!("cannot serve the explorer at {listen}"), &error)
     };
@@ -181,9 +185,11 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
     let explorer = Explorer::bind(context.chain()?, store(context).await?, options)
         .await
         .map_err(failed)?;
+
     if let Some(bucket) = mailbox_bucket {
         explorer.serve_mail(context.open().await?, bucket);
     }
+
     line(&format!("the explorer is at {}", explorer.url()))?;
     stop.or(explorer.run())
         .await
@@ -202,12 +208,14 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
         port,
         mailbox,
     } = command;
+
     let key = match key {
         Some(file) => KeySource::Plain(Box::new(load_for(&file, as_account)?)),
         None => KeySource::Keystore(
             keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem")),
         ),
     };
+
     let member_secret = member_secret.as_deref().map(MemberSecret::load).transpose();
     let member_secret =
         member_secret.map_err(|error| Failure::local("cannot load the member secret", &error))?;
@@ -217,6 +225,7 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
         .transpose();
     let address_secret =
         address_secret.map_err(|error| Failure::local("cannot load the address secret", &error))?;
+
     let cart_directory = context.config_file()?.with_file_name("");
     let failed = |error: std::io::Error| Failure::local("cannot serve the wallet", &error);
     let options = WalletOptions {
@@ -230,9 +239,11 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
     let wallet = Wallet::bind(context.chain()?, store(context).await?, options)
         .await
         .map_err(failed)?;
+
     if let Some(service) = mailbox.url {
         wallet.use_mailbox(service);
     }
+
     context.confirm(
         "open this link in a browser on this machine; it works once, and Ctrl-C closes the wallet",
     );

@@ -241,6 +241,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 ip,
                 detach,
             };
+
             if in_process {
                 up_in_process(&dir, &options).await
             } else {
@@ -295,6 +296,7 @@ fn row(node: &NodeView) -> Vec<String> {
     let running = if node.running { "yes" } else { "no" };
     let address = entry.address.to_string();
     let http = entry.ops.to_string();
+
     vec![
         entry.name.to_string(),
         role,
@@ -305,12 +307,15 @@ fn row(node: &NodeView) -> Vec<String> {
     ]
 }
 
+/// Starts a devnet of separate processes. Unless detached, waits for a signal and then deletes the
+/// devnet.
 async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), Failure> {
     let devnet = (if is_production {
         Devnet::up_production(dir, &binary()?, options).await
     } else {
         Devnet::up(dir, &binary()?, options).await
     })?;
+
     let said = announce(&devnet.layout().client());
     if options.detach {
         said?;
@@ -319,11 +324,13 @@ async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), 
             dir.display()
         ));
     }
+
     // If stdout is closed, shut down as if Ctrl-C had been pressed.
     let said = said.and_then(|()| line("press Ctrl-C to stop it and delete its data"));
     if said.is_ok() {
         wait_for_signal().await?;
     }
+
     devnet.down()?;
     said
 }
@@ -332,6 +339,7 @@ async fn up_in_process(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
     let cluster = InProcess::up(dir, options).await?;
     announce(&cluster.layout().client())?;
     line("press Ctrl-C to stop it; its directory is kept")?;
+
     wait_for_signal().await?;
     cluster.down().await;
     Ok(())
@@ -368,6 +376,7 @@ fn party(
         }
         None => wmall_devnet::new_party(&layout, name, is_staff)?.account(),
     };
+
     context.confirm(format!(
         "created {}",
         if layout.is_production() {

@@ -36,6 +36,7 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
     if args.join.advertise.is_some() {
         return Err(Failure::usage("a gateway has no advertised address").hint("omit --advertise"));
     }
+
     let joining = Joining::of(args.join, Role::Gateway)?;
     let absolute = |path: PathBuf| {
         std::path::absolute(path).map_err(|e| Failure::local("cannot resolve a TLS file", &e))
@@ -48,6 +49,7 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
         }),
         None => None,
     };
+
     let config = Config {
         tls,
         allow_plain_http: args.allow_plain_http,
@@ -58,6 +60,7 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
             joining.token.addresses(),
         )
     };
+
     config.validate().map_err(|why| {
         Failure::usage(why).hint("pass --tls-certificate and --tls-key, or --allow-plain-http")
     })?;
@@ -67,6 +70,7 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
         .map(Tls::new)
         .transpose()
         .map_err(Failure::usage)?;
+
     joining.identity().await?;
     let file = joining.dir.join("gateway.toml");
     write_config(&file, config.to_text())?;
@@ -100,6 +104,7 @@ pub(crate) async fn gateway(
                 config.name.as_str(),
             );
             role::reload_on_hangup(file, config.clone(), ConfigFile::load)?;
+
             wmall_gateway::run_file(config, role::shutdown(exit_with_parent)?)
                 .await
                 .map_err(|e| Failure::role("gateway", &*e))

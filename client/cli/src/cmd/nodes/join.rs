@@ -99,6 +99,7 @@ pub(super) struct Joining {
 }
 
 impl Joining {
+    /// Validates `args` for `role`, and creates the node's directory.
     pub(super) fn of(args: JoinArgs, role: Role) -> Result<Self, Failure> {
         let JoinArgs {
             join,
@@ -110,6 +111,7 @@ impl Joining {
         } = args;
         let missing =
             |what: &str| Failure::usage(format!("{what} is required to join with a token"));
+
         let token = join.ok_or_else(|| missing("--join"))?;
         if token.role != role {
             return Err(JoinError::OtherRole {
@@ -118,6 +120,7 @@ impl Joining {
             }
             .into());
         }
+
         let name = name
             .or_else(|| token.name.clone())
             .ok_or_else(|| missing("--name"))?;
@@ -126,6 +129,7 @@ impl Joining {
         let dir = dir
             .canonicalize()
             .map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
+
         let ops = ops.map(OpsConfig::at);
         let listen = listen.ok_or_else(|| missing("--listen"))?;
         Ok(Self {
@@ -143,7 +147,7 @@ impl Joining {
     }
 }
 
-/// Returns the identity in `folder` if the token is for the same principal.
+/// Returns the saved identity, if one exists and the token is for the same principal.
 fn existing(
     folder: &Path,
     token: &JoinToken,
@@ -152,6 +156,7 @@ fn existing(
     if !Identity::exists(folder) {
         return Ok(None);
     }
+
     let there = Identity::load(folder)
         .map_err(|e| Failure::local("cannot load the existing identity", &e))?;
     let peer = there.peer();
@@ -189,6 +194,7 @@ async fn enrol_user(
         wmall_transport::join(folder, token, name).await?;
         return Ok("has joined");
     };
+
     match wmall_transport::join_again(folder, token, name).await {
         Ok(_) => Ok("has joined, with a renewed certificate"),
         // Provisioning scripts repeat the command long after its token has expired.
@@ -213,6 +219,7 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
     } = args;
     let joining = Joining::of(join, Role::Data)?;
     let zone = zone.ok_or_else(|| Failure::usage("--zone is required to join with a token"))?;
+
     let disk = DiskConfig {
         name: NodeName::new("disk-1").map_err(Failure::usage)?,
         path: match disk {
@@ -233,6 +240,7 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         weight: 100,
     };
     node_config::reject_old_disk(&joining.dir.join(&disk.path))?;
+
     let name = joining.name.clone();
     let metadata = joining.token.addresses();
     let config = RawConfig {
@@ -241,13 +249,16 @@ pub(crate) async fn data_node(args: DataJoinArgs) -> Result<(), Failure> {
         ..RawConfig::new(name, zone, joining.listen, metadata, vec![disk])
     };
     config.clone().validate().map_err(Failure::usage)?;
+
     joining.identity().await?;
     let file = joining.dir.join("data-node.toml");
     write_config(&file, config.to_text())?;
+
     match wmall_data_node::init(&Config::load(&file)?, false) {
         Ok(_) | Err(wmall_data_node::InitError::NothingToDo(_)) => {}
         Err(error) => return Err(Failure::role("data-node init", &error)),
     }
+
     said(&joining.name, "data-node", &file)
 }
 
@@ -265,6 +276,7 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
             "--id is required to join with a token; choose a Raft id that no member has ever had",
         )
     })?;
+
     let address = joining
         .advertise
         .clone()
@@ -287,17 +299,21 @@ pub(crate) async fn metadata_node(args: MetadataJoinArgs) -> Result<(), Failure>
         ops: joining.ops.clone(),
         ..RawConfig::new(joining.name.clone(), joining.listen, vec![entry])
     };
+
     config.clone().validate().map_err(Failure::usage)?;
     node_config::reject_old_metadata(&joining.dir.join(&config.data_dir))?;
+
     let own = joining.identity().await?;
     if !Issuer::exists(&identity) {
         fetch_issuer(&own, &joining.token, &identity).await?;
     }
+
     let file = joining.dir.join("metadata-node.toml");
     write_config(&file, config.to_text())?;
     wmall_metadata_node::init(&Config::load(&file)?)
         .await
         .map_err(|e| Failure::metadata_init(&e))?;
+
     said(&joining.name, "metadata-node", &file)?;
     line(&format!(
         "then add it to the cluster: wmall meta member add {member} --id {id}"
@@ -313,6 +329,7 @@ async fn fetch_issuer(own: &Identity, token: &JoinToken, folder: &Path) -> Resul
         .call_around(&MetadataRequest::Issuer.into(), ISSUER_TIMEOUT)
         .await;
     endpoint.close().await;
+
     let Response::Issuer { certificate, key } = answer? else {
         return Err(Failure::check(
             "internal",
@@ -335,18 +352,22 @@ pub(crate) async fn user(token: &JoinToken, dir: &Path) -> Result<(), Failure> {
         }
         .into());
     }
+
     let name = token
         .name
         .clone()
         .ok_or_else(|| Failure::usage("the token does not specify a user name"))?;
+
     create_directory(dir)?;
     let dir = dir
         .canonicalize()
         .map_err(|e| Failure::local(format!("cannot use {}", dir.display()), &e))?;
+
     let outcome = enrol_user(&dir.join("identity"), token, &name).await?;
     let config = ClientConfig::new("identity".into(), token.addresses());
     let file = dir.join("client.toml");
     write_config(&file, config.to_text())?;
+
     line(&format!(
         "{} {name} {outcome}; try: wmall --config {} status",
         token.role,
@@ -359,6 +380,7 @@ pub(crate) fn write_config(file: &Path, text: Result<String, ConfigError>) -> Re
     if file.exists() {
         return Ok(());
     }
+
     let text = text?;
     let written = OutFile::create(file).and_then(|mut out| {
         out.file().write_all(text.as_bytes())?;

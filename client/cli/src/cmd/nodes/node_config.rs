@@ -6,14 +6,16 @@ use std::path::Path;
 use crate::exit::Failure;
 use crate::output::line;
 
-/// Loads a metadata node's configuration. Rejects a data directory of the first release before anything opens it.
+/// Loads a metadata node's configuration. Rejects a data directory in the obsolete format 1 before
+/// anything opens it.
 pub(crate) fn metadata_node(file: &Path) -> Result<wmall_metadata_node::Config, Failure> {
     let config = wmall_metadata_node::Config::load(file)?;
     reject_old_metadata(&config.raw.data_dir)?;
     Ok(config)
 }
 
-/// Loads a data node's configuration. Rejects a disk of the first release before anything opens it.
+/// Loads a data node's configuration. Rejects a disk in the obsolete format 1 before anything opens
+/// it.
 pub(crate) fn data_node(file: &Path) -> Result<wmall_data_node::Config, Failure> {
     let config = wmall_data_node::Config::load(file)?;
     config

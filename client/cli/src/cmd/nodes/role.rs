@@ -52,6 +52,7 @@ pub(crate) fn reload_on_hangup<T: Serialize + DeserializeOwned + Send + 'static>
     if let Ok(settings) = wmall_runtime::config::settings::<T>(file) {
         wmall_runtime::report::keep_settings(&settings);
     }
+
     let path = file.to_path_buf();
     let listening = wmall_runtime::reload::on_hangup(running, move || load(&path));
     listening.map_err(|e| Failure::local("cannot install signal handlers", &e))
@@ -68,6 +69,7 @@ pub(crate) async fn metadata_node(
         }
         other => other,
     };
+
     let file = context.role_config()?;
     match command {
         RoleCommand::CheckConfig => node_config::report(
@@ -81,6 +83,7 @@ pub(crate) async fn metadata_node(
             init(&config)
                 .await
                 .map_err(|e| Failure::metadata_init(&e))?;
+
             context.confirm(format!(
                 "initialised {} in {}",
                 config.raw.name,
@@ -99,6 +102,7 @@ pub(crate) async fn metadata_node(
             reload_on_hangup(file, config.raw.clone(), |file| {
                 Config::load(file).map(|config| config.raw)
             })?;
+
             run(config, shutdown(exit_with_parent)?)
                 .await
                 .map_err(|e| Failure::metadata_node(&e))
@@ -115,6 +119,7 @@ pub(crate) async fn data_node(
         RoleCommand::Init(args) if args.join.join.is_some() => return join::data_node(args).await,
         other => other,
     };
+
     let file = context.role_config()?;
     match command {
         RoleCommand::CheckConfig => {
@@ -141,6 +146,7 @@ pub(crate) async fn data_node(
             reload_on_hangup(file, config.raw.clone(), |file| {
                 Config::load(file).map(|config| config.raw)
             })?;
+
             run(config, shutdown(exit_with_parent)?)
                 .await
                 .map_err(|e| Failure::data_node(&e))

@@ -24,6 +24,7 @@ pub(crate) enum ConfigCommand {
 pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> {
     let file = context.config_file()?;
     let table: toml::Table = load_file(&file)?;
+
     let has = |keys: &[&str]| keys.iter().any(|key| table.contains_key(*key));
     let found = if has(&["members", "join_listen", "down_after"]) {
         settings::<wmall_metadata_node::RawConfig>(&file)
@@ -56,6 +57,7 @@ fn print(context: &Context, all: &[Setting], with_origin: bool) -> Result<(), Fa
         };
         [setting.key.clone(), setting.value.clone(), origin.into()][..columns].to_vec()
     };
+
     context.format.print(&all, |all| {
         table(
             &["setting", "value", "from"][..columns],

@@ -58,6 +58,7 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
                 "read CHAIN_STOPPED in docs/runbook.md, then add --yes to proceed",
             )
             .await?;
+
             wmall_chain::resume(&config, height).map_err(|why| Failure::validator(&why))?;
             return line(&format!(
                 "ready to vote after block {height}; start the validator once every member has run this \
@@ -70,6 +71,7 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
             return line(&format!("{taken} is the block height of the snapshot"));
         }
     };
+
     match command {
         RoleCommand::CheckConfig => node_config::report(
             context.role_config()?,
@@ -99,6 +101,7 @@ pub(crate) async fn validator(context: &Context, command: ValidatorCommand) -> R
             );
             let load = |file: &Path| Config::load(file).map(|config| config.raw);
             role::reload_on_hangup(context.role_config()?, config.raw.clone(), load)?;
+
             let ran = wmall_chain::run(config, role::shutdown(exit_with_parent)?).await;
             ran.map_err(|why| Failure::validator(&why))
         }

@@ -169,6 +169,7 @@ pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), 
             let store = context.connect().await?;
             let pools = store.pools().await?;
             store.close().await;
+
             context.format.print(&pools, |pools| {
                 table(
                     &["name", "scheme", "placement groups"],
@@ -199,6 +200,7 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
                 .await?;
             context.confirm(format!("created bucket {name}"));
             show_retention(&args);
+
             if sealed {
                 let retry = format!(
                     "the bucket exists, but may not be sealed; run `wmall seal init {name}`"
@@ -207,6 +209,7 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
                     .await
                     .inspect_err(|_| eprintln!("{retry}"))?;
             }
+
             store.close().await;
             return Ok(());
         }
@@ -226,12 +229,14 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
                     .configure(name.clone(), Setting::Versioning(wanted))
                     .await?;
             }
+
             if let Some(public) = public {
                 store.set_public(name.clone(), public).await?;
             }
             if public.or(versioning).is_none() || change(&rules) != BucketChange::default() {
                 store.change_bucket(name.clone(), change(&rules)).await?;
             }
+
             store.close().await;
             context.confirm(format!("changed bucket {name}"));
             show_retention(&rules);
@@ -267,6 +272,7 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
         }
         BucketCommand::Show { name } => vec![store.bucket(name).await?],
     };
+
     show(context, &store, buckets).await
 }
 
@@ -277,6 +283,7 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
         .is_ok_and(|identity| identity.peer().role == wmall_proto::Role::Admin);
     let buckets = with_settings(store, buckets, is_operator).await?;
     store.close().await;
+
     let pool = |b: &Bucket| {
         topology
             .pools
@@ -321,6 +328,7 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                         bytes(b.all_bytes()),
                         b.rules.max_bytes.map(bytes),
                     );
+
                     let retain = span(b.rules.retention_ms);
                     let undelete = span(b.rules.undelete_ms);
                     let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
@@ -330,6 +338,7 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                         _ => "no",
                     }
                     .into();
+
                     vec![
                         b.name.to_string(),
                         pool(b),
@@ -355,12 +364,15 @@ pub(crate) struct ShownBucket {
     bucket: Bucket,
     /// Whether anonymous callers of a gateway may read and list the bucket.
     public: bool,
-    /// Whether rights let anonymous callers use some of its names. Null unless the caller is an operator.
+    /// Whether the bucket's rights give anonymous callers access to some of its objects. Null
+    /// unless the caller is an operator.
     partly_public: Option<bool>,
     /// Whether the bucket keeps and locks versions.
     versioning: Versioning,
 }
 
+/// Fetches each bucket's public access and versioning. A bucket that no longer exists is reported
+/// as private and unversioned.
 async fn with_settings(
     store: &Client,
     buckets: Vec<Bucket>,
@@ -368,6 +380,7 @@ async fn with_settings(
 ) -> Result<Vec<ShownBucket>, ClientError> {
     const CONCURRENT: usize = 16;
     let may_be_public = store.supports_gateways().await?;
+
     let show = |bucket: Bucket| async move {
         let public = may_be_public
             && match store.is_public(bucket.name.clone()).await {
@@ -378,6 +391,7 @@ async fn with_settings(
             Err(error) if error.code() == ErrorCode::NotFound => Versioning::Off,
             result => result?,
         };
+
         let partly_public =
             match OptionFuture::from(with_rights.then(|| store.sharing(bucket.name.clone()))).await
             {
@@ -387,6 +401,7 @@ async fn with_settings(
                         && sharing.rights.iter().any(|right| right.user.is_none())
                 }),
             };
+
         Ok(ShownBucket {
             bucket,
             public,
@@ -394,6 +409,7 @@ async fn with_settings(
             versioning,
         })
     };
+
     stream::iter(buckets)
         .map(show)
         .buffered(CONCURRENT)
@@ -406,9 +422,11 @@ async fn with_settings(
 fn show_retention(args: &BucketRuleArgs) {
     /// The end of the year 9999, beyond which dates cannot be printed.
     const LAST_DATE_MS: u64 = 253_402_300_799_000;
+
     let Some(retention_ms) = args.retain.map(millis).filter(|ms| *ms > 0) else {
         return;
     };
+
     let end = match wmall_runtime::clock::now_ms().saturating_add(retention_ms) {
         end if end > LAST_DATE_MS => "forever".into(),
         end => format!("until {}", time(end)),

@@ -55,6 +55,7 @@ pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), 
         .file_grades(manifest.id(), manifest.chunks().len() as u64)
         .await?;
     store.close().await;
+
     let view = FileView {
         grades,
         cid: manifest.id(),
@@ -67,6 +68,7 @@ pub(crate) async fn file(context: &Context, command: FileCommand) -> Result<(), 
             .map_or_else(String::new, |t| t.pool.name.to_string()),
         chunks: manifest.chunks().to_vec(),
     };
+
     context.format.print(&view, |v| {
         let rows = v.chunks.iter().enumerate().map(|(i, c)| vec![i.to_string(), c.to_string()]);
         format!(
@@ -107,6 +109,7 @@ fn one_chunk(view: &ChunkView) -> String {
             state(p.state).to_string(),
         ]
     });
+
     format!(
         "cid         {}\nlength      {}\nreferences  {}\npool        {}\ngrade       {}\n\n{}",
         view.id,

@@ -156,6 +156,7 @@ fn describe_plan(forecast: &MoveForecast) -> String {
     } else {
         "costs"
     };
+
     fields([
         (
             "moves",
@@ -181,6 +182,7 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
         to: args.objects.destination(args.pool),
         bucket: args.objects.name,
     };
+
     if args.dry_run {
         let forecast = MoveForecast::new(
             store.plan_move(&request).await?,
@@ -188,10 +190,12 @@ pub(super) async fn start_move(context: &Context, store: &Client, args: MoveArgs
         );
         return context.format.print(&forecast, describe_plan);
     }
+
     let number = store.start_move(request).await?;
     context.confirm(format!(
         "started job {number}; follow it with `wmall job watch {number}`"
     ));
+
     let job = if args.wait {
         wait_for_job(context, store, number, Duration::MAX).await?
     } else {
@@ -239,6 +243,7 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
                     rate,
                 ]
             };
+
             context
                 .format
                 .print(&store.lifecycle(name).await?, |rules| {
@@ -252,6 +257,8 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
     Ok(())
 }
 
+/// Sets a lifecycle rule. At a terminal, first asks for confirmation if the rule may remove
+/// existing objects.
 async fn set_rule(
     context: &Context,
     store: &Client,
@@ -264,6 +271,7 @@ async fn set_rule(
     if rule.action == Action::Expire && store.versioning(bucket.clone()).await?.is_enabled() {
         effect += "; with versioning, that adds delete markers and frees no space";
     }
+
     if consent.dry_run {
         return context.format.print(&plan, |_| effect.clone());
     }
@@ -274,6 +282,7 @@ async fn set_rule(
         &format!("This rule will {effect}."),
     )
     .await?;
+
     store.set_rule(bucket.clone(), rule.clone()).await?;
     context.confirm(format!("set rule {} of bucket {bucket}: {effect}", rule.id));
 
@@ -287,5 +296,6 @@ async fn set_rule(
              and no object expires before its retention ends",
         );
     }
+
     Ok(())
 }

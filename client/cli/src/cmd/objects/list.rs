@@ -51,6 +51,7 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
     let bucket = parse_bucket(bucket).map_err(Failure::usage)?;
     let mut left = limit.unwrap_or(u64::MAX);
+
     if versions {
         let listing = VersionListing {
             bucket,
@@ -63,15 +64,18 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
         };
         return ls_versions(context, listing, left).await;
     }
+
     if removed {
         // Entries are sorted by name, then by version, oldest first.
         let after = after.map(|name| (name, former.unwrap_or(u64::MAX)));
         return ls_removed(context, bucket, prefix, after, left).await;
     }
+
     let store = context.connect().await?;
     let mut listing = Listing::new(context.format, &["size", "modified", "name", "cid"]);
     let mut after = after;
     let mut more = true;
+
     while more && left > 0 {
         let page = left.min(PAGE) as u32;
         let (entries, goes_on) = match &delimiter {
@@ -87,11 +91,13 @@ pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
                 (objects.into_iter().map(ListEntry::Object).collect(), more)
             }
         };
+
         listing.page(&entries, object_row)?;
         left -= (entries.len() as u64).min(left);
         more = goes_on;
         after = entries.last().map(|e| e.name().clone()).or(after);
     }
+
     store.close().await;
     listing.end()?;
     if let Some(last) = after.filter(|_| more) {
@@ -131,11 +137,13 @@ async fn ls_removed(
     let columns = &["size", "removed", "until", "version", "name", "cid"];
     let mut listing = Listing::new(context.format, columns);
     let mut more = true;
+
     while more && left > 0 {
         let page = left.min(PAGE) as u32;
         let (entries, goes_on) = store
             .trash(bucket.clone(), prefix.to_string(), after.clone(), page)
             .await?;
+
         listing.page(&entries, removed_row)?;
         left -= (entries.len() as u64).min(left);
         more = goes_on;
@@ -144,6 +152,7 @@ async fn ls_removed(
             .map(|e| (e.name.clone(), e.version))
             .or(after);
     }
+
     store.close().await;
     listing.end()?;
     if let Some((name, version)) = after.filter(|_| more) {
@@ -165,6 +174,7 @@ fn removed_row(entry: &TrashEntry) -> Vec<String> {
     };
     let version = entry.version.to_string();
     let name = entry.name.to_string();
+
     vec![
         bytes(object.size),
         removed,
@@ -175,6 +185,7 @@ fn removed_row(entry: &TrashEntry) -> Vec<String> {
     ]
 }
 
+/// Lists every version and delete marker, as S3 clients see them.
 async fn ls_versions(
     context: &Context,
     mut request: VersionListing,
@@ -188,15 +199,18 @@ async fn ls_versions(
         ],
     );
     let mut more = true;
+
     while more && left > 0 {
         request.limit = left.min(PAGE) as u32;
         let (entries, goes_on) = store.versions(request.clone()).await?;
         listing.page(&entries, version_row)?;
+
         left = left.saturating_sub(entries.len() as u64);
         more = goes_on;
         request.after = entries.last().map(|last| last.name.clone());
         request.after_version = entries.last().map(|last| last.version);
     }
+
     store.close().await;
     if more {
         eprintln!("there are more versions; raise --limit");

@@ -70,6 +70,7 @@ fn describe(summary: &MigrationSummary) -> String {
             )
         }
     };
+
     let rows = [
         ("pools", summary.pools.to_string()),
         ("buckets", summary.buckets.to_string()),
@@ -87,6 +88,7 @@ fn describe(summary: &MigrationSummary) -> String {
         ("removed objects", summary.removed_objects.to_string()),
         ("pins", summary.pins.to_string()),
     ];
+
     rows.map(|(what, count)| format!("{what:<17}{count}\n"))
         .concat()
         + &outcome

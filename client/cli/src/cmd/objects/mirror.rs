@@ -82,10 +82,13 @@ pub(crate) struct MirrorArgs {
     forget: Option<BucketName>,
 }
 
+/// Opens the source or destination of a mirror: an `s3://` URL, or a bucket in the cluster that
+/// `config` describes.
 async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcome<Side> {
     let on_s3 = place.strip_prefix("s3://");
     let place = on_s3.unwrap_or(place);
     let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
+
     let client = match (on_s3, config) {
         (Some(_), None) => return Ok(Side::s3(bucket, prefix)?),
         (Some(_), Some(_)) => {
@@ -100,6 +103,7 @@ async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcom
         (None, Some(file)) => context.with_config(file).connect().await?,
         (None, None) => context.connect().await?,
     };
+
     Ok(Side::cluster(
         client,
         parse_bucket(bucket).map_err(Failure::usage)?,
@@ -124,6 +128,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
     if let Some(bucket) = args.forget.clone() {
         return forget(context, bucket).await;
     }
+
     let mut options = MirrorOptions::default();
     options.max_delete = args.delete.then_some(args.max_delete);
     options.delete_versions = args.delete_versions;
@@ -140,6 +145,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         .watch
         .then(|| DEFAULT_MAX_LAG.max(args.interval.saturating_mul(3))));
     options.cache = cache_directory();
+
     let open = async |source: &str, suffix: &str| -> Outcome<Mirror> {
         let source = side(context, source, args.source_config.clone()).await?;
         let destination = format!(
@@ -156,6 +162,7 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         )?)
     };
     let mirror = open(args.source.as_deref().unwrap_or_default(), "").await?;
+
     let has_s3 = args
         .source
         .iter()
@@ -166,14 +173,18 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
             "warning: this copy stays in the same cluster; a copy elsewhere needs s3:// or --dest-config"
         );
     }
+
     if let Some(short) = &args.restore_chain {
         return restore_chain(context, [mirror, open(short, "-short").await?], &args).await;
     }
-    // A mistake in the arguments ends --watch too.
+
+    // An error in the first pass ends the command even with `--watch`, because the arguments may be
+    // wrong.
     let mut shown = show(context, &mirror.pass().await?, &args);
     if !args.watch {
         return shown;
     }
+
     loop {
         let has_failed = shown.is_err();
         if let Err(failure) = shown {
@@ -193,6 +204,8 @@ fn is_uneventful(summary: &MirrorSummary) -> bool {
     summary.copied + summary.updated + summary.removed + summary.newer + summary.failed == 0
 }
 
+/// Restores a chain's archive up to its last complete block. `mirrors` copy the permanent bucket
+/// and the `-short` bucket.
 async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &MirrorArgs) -> Outcome {
     let ChainExtent {
         complete, highest, ..
@@ -203,11 +216,13 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], args: &Mirro
             "warning: the chain had reached block {highest}; the blocks after {complete} are left out"
         );
     }
+
     let mut summary = mirrors[0].pass().await?;
     summary += mirrors[1].pass().await?;
     show(context, &summary, args)
 }
 
+/// Prints the summary of a pass. Returns an error if any object failed.
 fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcome {
     let MirrorSummary {
         copied,
@@ -219,6 +234,7 @@ fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcom
     } = summary;
     let size = bytes(summary.bytes);
     let note = if args.dry_run { "dry run: " } else { "" };
+
     let failures = summary
         .failures
         .iter()
@@ -228,6 +244,7 @@ fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcom
         .iter()
         .map(|name| printable(name) + ": kept, because DEST has newer data\n");
     let details = String::from_iter(failures.chain(kept));
+
     let mut rest =
         format!("{unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed");
     for (count, what) in [
@@ -238,10 +255,12 @@ fn show(context: &Context, summary: &MirrorSummary, args: &MirrorArgs) -> Outcom
             rest += &format!(", {count} {what}");
         }
     }
+
     context.format.print(summary, |_| {
         format!("{details}{note}{copied} copied ({size}), {rest}")
     })?;
     warn_of_omissions(summary);
+
     if *failed == 0 {
         return Ok(());
     }
@@ -259,19 +278,21 @@ fn remedy(summary: &MirrorSummary, args: &MirrorArgs) -> String {
             .into();
     }
 
-    // Newer data may also be a bad write. Copying that back would replace the only good copy.
+    // The destination's newer data may be a bad write. Copying it back to the source would replace
+    // the only good copy.
     if summary.forgotten < summary.newer {
         return "choose which data stays: `--if-newer keep` keeps the newer data of DEST, \
                 and `--if-newer replace` replaces it with the older data of SOURCE"
             .into();
     }
+
     format!(
         "copy what SOURCE has forgotten back with `{}`, or give it up with `--if-newer replace`",
         copy_back(args)
     )
 }
 
-/// Returns the command that mirrors in the other direction, and loses nothing.
+/// Returns the command line that mirrors in the opposite direction without overwriting newer data.
 fn copy_back(args: &MirrorArgs) -> String {
     let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let places = args
@@ -332,6 +353,7 @@ fn warn_of_omissions(summary: &MirrorSummary) {
     }
 }
 
+/// Stops monitoring the mirrors of `bucket`.
 async fn forget(context: &Context, bucket: BucketName) -> Outcome {
     let store = context.connect().await?;
     let mut mirrors = store.upkeep().await?.mirrors;
@@ -343,12 +365,14 @@ async fn forget(context: &Context, bucket: BucketName) -> Outcome {
                 .into(),
         );
     }
+
     for mirror in mirrors {
         store
             .report_mirror(mirror.bucket, mirror.name.clone(), None)
             .await?;
         context.confirm(format!("forgot the mirror {}", mirror.name));
     }
+
     store.close().await;
     Ok(())
 }

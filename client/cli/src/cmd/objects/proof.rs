@@ -29,6 +29,7 @@ pub(crate) async fn make(context: &Context, cid: FileId, chunk: usize) -> Result
     let store = context.connect().await?;
     let (manifest, _) = store.manifest(&Source::File(cid)).await?;
     store.close().await;
+
     let count = manifest.chunks().len();
     let proof = manifest.prove(chunk).ok_or_else(|| {
         Failure::check(
@@ -36,6 +37,7 @@ pub(crate) async fn make(context: &Context, cid: FileId, chunk: usize) -> Result
             format!("there is no chunk {chunk}: the file has {count} chunks, numbered from 0"),
         )
     })?;
+
     let json = serde_json::to_string_pretty(&proof);
     line(&json.map_err(|e| Failure::local("cannot print the proof", &e))?)
 }
@@ -60,11 +62,13 @@ pub(crate) fn check(proof: &Path, cid: FileId, data: Option<&Path>) -> Result<()
             format!("{} is not a valid proof: {e}", proof.display()),
         )
     })?;
+
     let verdict = match data {
         Some(path) => parsed.verify_bytes(cid, &read(path, u64::from(MAX_CHUNK_SIZE))?),
         None => parsed.verify(cid),
     };
     verdict.map_err(|e| Failure::check("bad_proof", e.to_string()))?;
+
     let what = if data.is_some() {
         "the bytes are"
     } else {
@@ -87,5 +91,6 @@ fn read(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
         );
         return Err(Failure::check("out_of_bounds", why));
     }
+
     std::fs::read(path).map_err(failed)
 }

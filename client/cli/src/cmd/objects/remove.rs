@@ -49,16 +49,19 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
         removed,
         if_match,
     } = args;
+
     if recursive && removed {
         let remote = parse_remote(&source)?;
         let what = format!("This permanently deletes every removed version under {source}.");
         consent::explicit(yes || dry_run, &what, "add --yes").await?;
+
         tree::change(context, remote, PrefixChange::PurgeRemoved, dry_run).await?;
         if !dry_run {
             context.confirm("these versions are purged, and cannot be restored");
         }
         return Ok(());
     }
+
     if recursive {
         let remote = parse_remote(&source)?;
         let what = format!("This permanently deletes every object under {source}.");
@@ -70,9 +73,11 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
         .await?;
         return tree::change(context, remote, PrefixChange::Remove { purge }, dry_run).await;
     }
+
     let text = &source;
     let source = source_or_prefix(&source)?;
     let condition = if_match.map_or(Condition::None, Condition::Match);
+
     let store = context.connect().await?;
     match source {
         Source::Object(bucket, name) if removed => store.purge_versions(&bucket, &name).await?,
@@ -87,6 +92,7 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
         }
         Source::File(file) => store.unpin(file, purge).await?,
     }
+
     store.close().await;
     Ok(())
 }
@@ -110,6 +116,7 @@ pub(crate) struct UndeleteArgs {
     pub(crate) former: Option<u64>,
 }
 
+/// Parses `FIRST-LAST`, the open-ended `FIRST-`, or a single version.
 fn parse_versions(text: &str) -> Result<RangeInclusive<u64>, std::num::ParseIntError> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     Ok(first.parse()?..=if last.is_empty() {
@@ -128,10 +135,12 @@ pub(crate) async fn undelete(context: &Context, args: UndeleteArgs) -> Result<()
         dry_run,
         former: version,
     } = args;
+
     if recursive {
         let action = PrefixChange::Restore(versions.unwrap_or(ALL_VERSIONS));
         return tree::change(context, parse_remote(&source)?, action, dry_run).await;
     }
+
     let source = source_or_prefix(&source)?;
     let store = context.connect().await?;
     match source {
@@ -143,6 +152,7 @@ pub(crate) async fn undelete(context: &Context, args: UndeleteArgs) -> Result<()
         }
         Source::File(file) => store.repin(file).await?,
     }
+
     store.close().await;
     Ok(())
 }

@@ -80,6 +80,7 @@ fn row(right: &Right) -> Vec<String> {
 pub(super) async fn run(context: &Context, store: &Client, command: RightsCommand) -> Outcome {
     let (args, permissions) = match command {
         RightsCommand::Set { right, permissions } => (right, permissions),
+        // Setting a right with no permissions removes it.
         RightsCommand::Rm(right) => (right, Vec::new()),
         RightsCommand::Ls { name } => {
             return context
@@ -89,6 +90,7 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
                 });
         }
     };
+
     let right = Right {
         user: args.user,
         prefix: args.prefix.unwrap_or_default(),
@@ -98,6 +100,7 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
     if right.prefix.ends_with('*') && !right.is_exact && !right.permissions.is_empty() {
         return Err(Failure::usage("a prefix has no wildcards").hint("omit the final `*`"));
     }
+
     store
         .configure(args.name.clone(), Setting::Right(right))
         .await?;

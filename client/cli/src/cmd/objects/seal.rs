@@ -82,17 +82,19 @@ pub(crate) struct Reader {
 pub(crate) struct Sealing {
     sealed: bool,
     version: u64,
-    /// Id of the bucket's first key, which every later keyring holds; null unless this client is a reader.
+    /// Id of the bucket's first key, which every later keyring also contains; null unless this
+    /// client is a reader.
     lineage: Option<String>,
     /// Which objects are bound to their names: `none`, `new` or `all`; null unless this client is a reader.
     binding: Option<&'static str>,
     /// The key that signed the keyring.
     owner_key: Option<Hex>,
-    /// The owner comes first.
+    /// The readers' public keys, starting with the owner's.
     readers: Vec<String>,
 }
 
-/// Loads or creates a reader key. The advice ignores `--quiet`, because a lost key cannot be replaced.
+/// Loads or creates a reader key. The reminder to back up a new key ignores `--quiet`, because a
+/// lost key cannot be replaced.
 fn reader_key(identity_dir: &Path) -> Result<ReaderKey, Failure> {
     let (key, created) = ReaderKey::load_or_create(identity_dir)?;
     if let Some(path) = created {
@@ -127,6 +129,7 @@ async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<
         .as_ref()
         .and_then(|keyring| keyring.open::<Vec<[u8; 32]>>(&key?));
     let keys = secrets.clone().map(SealKeys::new);
+
     let shown = Sealing {
         sealed: keyring.is_some(),
         binding: keys.as_ref().map(|keys| {
@@ -149,6 +152,7 @@ async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<
             .map(ToString::to_string)
             .collect(),
     };
+
     context.format.print(&shown, |Sealing { version, lineage, binding, owner_key, readers, .. }| match owner_key {
         Some(owner) => {
             let binding = binding.unwrap_or("known only to readers");
@@ -173,6 +177,7 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
                 ))
                 .hint("give the `identity_dir` of a client's or a gateway's configuration"));
             }
+
             let key = reader_key(&directory)?;
             let shown = Reader {
                 reader: key.id().to_string(),
@@ -205,9 +210,11 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
             "rotated the key of",
         ),
     };
+
     let store = context.connect().await?;
     store.change_keyring(&bucket, change.clone()).await?;
     store.close().await;
+
     context.confirm(format!("{done} bucket {bucket}"));
     if matches!(change, KeyringChange::Rotate(_)) {
         context.confirm(format!(
@@ -228,19 +235,23 @@ async fn restore(
         None => store.restore_keyring(bucket).await?,
     }
     store.close().await;
+
     context.confirm(format!(
         "bucket {bucket} has all keys of the copy; check its readers with `wmall seal show {bucket}`"
     ));
     Ok(())
 }
 
+/// Trusts the keyring of a bucket that was recreated. Keeps the earlier keyring under another name.
 async fn accept(context: &Context, bucket: &BucketName) -> Result<(), Failure> {
     let store = context.connect().await?;
     show(context, &store, bucket).await?;
     if let Some(kept) = store.set_keyring_aside(bucket)? {
         context.confirm(format!("the earlier keyring is kept as {}", kept.display()));
     }
-    // A reader saves the keyring that was just shown. Another client has nothing to save.
+
+    // Loading the keys makes a reader save the new keyring. The error is ignored, because a client
+    // that is not a reader has nothing to save.
     let _ = store.seal_keys(bucket).await;
     store.close().await;
     Ok(())

@@ -105,6 +105,7 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
         condition: condition(args.if_absent, args.if_match),
         ..PutOptions::default()
     };
+
     let not_text = |_| Failure::usage("the object name is not valid UTF-8");
     let target = args
         .object
@@ -112,6 +113,7 @@ pub(crate) async fn put(context: &Context, mut args: PutArgs) -> Result<(), Fail
         .map(OsString::into_string)
         .transpose()
         .map_err(not_text)?;
+
     match target {
         Some(target) if args.recursive && args.object.is_empty() => {
             tree::put(context, args.file, parse_remote(&target)?, options).await
@@ -152,11 +154,13 @@ async fn put_one(
     let stored = object
         .as_ref()
         .map(|(bucket, name)| format!("stored {bucket}/{name}"));
+
     let file = if stdin {
         None
     } else {
         Some(Input::open(path).await?)
     };
+
     let store = context.connect().await?;
     let shown = Shown::new(
         "put",
@@ -169,12 +173,14 @@ async fn put_one(
         progress: Some(shown.callback()),
         ..options
     };
+
     let summary = match file {
         Some(input) => input.put(&store, options).await?,
         None => store.put(&mut tokio::io::stdin(), &options).await?,
     };
     drop(shown);
     store.close().await;
+
     if summary.known_chunks > 0 {
         context.confirm(format!(
             "{} of {} chunks were already in the cluster",
@@ -212,6 +218,7 @@ impl Input {
             let failure = Failure::usage(format!("{} is a directory", path.display()));
             return Err(failure.hint("upload its content with `wmall put -r DIR BUCKET/PREFIX/`"));
         }
+
         Ok(Self {
             path: path.to_path_buf(),
             file,
@@ -230,6 +237,7 @@ impl Input {
         if !self.before.is_file() {
             return Ok(store.put(&mut self.file, &options).await?);
         }
+
         let failed = |e| Failure::local(format!("cannot read {}", self.path.display()), &e);
         let handle = self
             .file
@@ -240,18 +248,21 @@ impl Input {
             .await;
         let path = self.path.clone();
         let before = self.before.clone();
+
         options.before_commit = Some(Arc::new(move |_, size| {
             let after = handle.metadata();
             let after = after.map_err(|source| ClientError::Local {
                 what: "reading the input",
                 source,
             })?;
+
             let same = after.len() == before.len()
                 && size == after.len()
                 && after.modified().ok() == before.modified().ok();
             if same {
                 return Ok(());
             }
+
             let reason = format!(
                 "{} changed while it was being read; nothing was committed",
                 path.display()
@@ -261,6 +272,7 @@ impl Input {
                 .hint("upload it again when nothing is writing to it")
                 .into())
         }));
+
         Ok(store.put_seekable(&mut self.file, &options).await?)
     }
 }
@@ -280,7 +292,8 @@ fn own_name(prefix: Option<&ObjectName>, file: &Path, stdin: bool) -> Result<Obj
     .map_err(Failure::usage)
 }
 
-/// Returns the file to write. A directory, or a path with a trailing slash, receives the object's own name.
+/// Returns the path to download to. If `out` is a directory or ends with a slash, the object's name
+/// is appended.
 fn destination(out: Option<PathBuf>, source: &Source) -> Result<PathBuf, Failure> {
     match out {
         Some(out) if out.as_os_str() == "-" => Ok(out),
@@ -300,6 +313,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
             directory.ok_or_else(|| Failure::usage("-r needs a directory, given with -O"))?;
         return tree::get(context, parse_remote(&args.source)?, directory).await;
     }
+
     let source = source_or_prefix(&args.source)?;
     let store = context.connect().await?;
     let range = args
@@ -322,10 +336,12 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
             ));
         }
     };
+
     let size = download.length();
     let is_whole = download.length() == download.size();
     let shown = Shown::new("get", size, true, context.quiet);
     let progress = Some(shown.callback());
+
     let out = destination(args.out, &source)?;
     let failed = |e| Failure::local(format!("cannot write {}", out.display()), &e);
     if out.as_os_str() == "-" {
@@ -344,6 +360,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
         part.publish()
             .and_then(|()| directory.sync_all())
             .map_err(failed)?;
+
         if fetched < size {
             shown.clear();
             context.confirm(format!(
@@ -357,6 +374,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
         download.copy_to(&mut writer, progress).await?;
         file.publish().map_err(failed)?;
     }
+
     drop(shown);
     store.close().await;
     Ok(())
@@ -368,16 +386,19 @@ fn open_part(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs
     path.as_deref()
         .map(wmall_runtime::key_material::protect)
         .transpose()?;
+
     let Some((directory, name)) = path
         .as_ref()
         .and_then(|path| path.parent().zip(path.file_name()))
     else {
         return Ok(None);
     };
+
     let directory = std::fs::File::open(directory)?;
     Ok(PartFile::open(directory.try_clone()?.into(), name, size)?.map(|part| (part, directory)))
 }
 
+/// Returns the local file name for a download that does not specify one.
 fn default_name(source: &Source) -> PathBuf {
     match source {
         Source::File(id) => PathBuf::from(id.to_string()),

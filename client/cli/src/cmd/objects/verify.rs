@@ -30,6 +30,7 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
     let report = store.verify(source, deep, Some(shown.callback())).await?;
     drop(shown);
     store.close().await;
+
     context.format.print(&report, describe)?;
     match (report.is_good(), report.is_complete()) {
         (true, true) => return Ok(()),
@@ -44,6 +45,7 @@ pub(crate) async fn verify(context: &Context, source: &Source, deep: bool) -> Re
         }
         (false, _) => {}
     }
+
     let why = format!(
         "{} chunks unreadable, {} pieces bad",
         report.unreadable, report.pieces_bad
@@ -68,6 +70,7 @@ fn describe(report: &VerifyReport) -> String {
         report.pieces_unasked,
         report.pieces_absent
     );
+
     for trouble in &report.troubles {
         let node = trouble
             .node
@@ -78,5 +81,6 @@ fn describe(report: &VerifyReport) -> String {
     if report.troubles_unlisted > 0 {
         text += &format!("\n  and {} more", report.troubles_unlisted);
     }
+
     text
 }

@@ -6,8 +6,9 @@ use wmall_client::{ChainError, Relayed};
 use crate::cmd::chain::amount::AmountArgs;
 use crate::cmd::chain::prelude::*;
 
-/// Pause between two passes of `relay --watch`, and after a pass with a failure, whose retries cost fees.
+/// Pause between two passes of `relay --watch`.
 const POLL: Duration = Duration::from_secs(1);
+/// Pause after a pass with a failure. It is longer, because retries cost fees.
 const RETRY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, clap::Args)]
@@ -116,6 +117,7 @@ pub(crate) struct Relay {
     failed: u64,
 }
 
+/// Delivers or refunds every open transfer between two chains, in both directions.
 async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<Relay> {
     let mut done = Relay::default();
     for (from, to) in [(one, other), (other, one)] {
@@ -140,7 +142,9 @@ async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<
             }
         }
     }
-    // Following comes last, because it needs both connections, and a refund only one.
+
+    // `follow_peer` comes last, because it needs the bridge to be connected on both chains, while a
+    // refund needs only one side.
     one.follow_peer(other, key).await?;
     other.follow_peer(one, key).await?;
     Ok(done)
@@ -160,6 +164,7 @@ async fn relay(
             )
         })
     };
+
     loop {
         let pause = match pass(chains.0, chains.1, key).await {
             Ok(done) if !watch && done.failed == 0 => return print(&done),
@@ -195,12 +200,14 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         open: chain.outbox().await?,
         links,
     };
+
     let labels = Labels::of(
         chain,
         Vec::from_iter(shown.peers.iter().map(|peer| peer.asset)),
     )
     .await;
     let short = |id: [u8; 32]| format!("{:.16}", Hex(id).to_string());
+
     let peer = |peer: &Peer| {
         let side = if peer.is_voucher {
             format!("issues {}", labels.name(peer.asset))
@@ -219,6 +226,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             side + pause,
         ]
     };
+
     let transfer = |one: &Transfer| {
         let amount = shown
             .peers
@@ -233,6 +241,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             time(one.deadline_ms),
         ]
     };
+
     context.format.print(&shown, |Bridges { peers, open, .. }| {
         let peers = table(&["peer", "epoch", "this chain"], peers.iter().map(peer));
         if open.is_empty() {
@@ -257,6 +266,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
         }
         peer => Ok(peer),
     };
+
     let paused = matches!(command, BridgeCommand::Pause { .. });
     match command {
         BridgeCommand::Connect {
@@ -313,12 +323,15 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
             let (_, units) = amount
                 .of(chain, &AssetOf::Id(chain.peer(&peer).await?.asset))
                 .await?;
-            // A sender need not have access to the other chain.
+
+            // Check that the other chain has connected to this one. Other errors are ignored,
+            // because a sender need not have access to the other chain.
             if let Err(missing @ ChainError::NotFound(_)) =
                 other.peer(&chain.genesis().id().0.0).await
             {
                 return Err(missing.into());
             }
+
             let timeout_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
             execute(
                 context,
@@ -342,7 +355,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
     }
 }
 
-/// Returns this chain's side of a new bridge, unless the peer's side is for another asset.
+/// Returns this chain's side of a new bridge. Rejects vouchers if the peer has already connected
+/// with a different asset.
 async fn side(
     chain: &ChainClient,
     peer: &ChainClient,
@@ -358,6 +372,7 @@ async fn side(
                 .await?,
         });
     };
+
     let info = asset.info(peer).await?;
     if let Ok(known) = peer.peer(&chain.genesis().id().0.0).await
         && known.asset != info.id
@@ -370,6 +385,7 @@ async fn side(
             Failure::usage(why).hint("name that asset, or have the other council connect again")
         );
     }
+
     let symbol = symbol.or(info.terms.map(|terms| terms.symbol));
     let symbol = symbol
         .ok_or_else(|| {
@@ -377,6 +393,7 @@ async fn side(
         })?
         .to_ascii_uppercase();
     let decimals = info.asset.decimals;
+
     Ok(match chain.protocol().await?.min(peer.protocol().await?) {
         4.. => Side::BoundVouchers {
             of: info.id,

@@ -1,4 +1,5 @@
-//! `wmall channel`. A client's channels are the configuration files `channels/NAME.toml` beside its own.
+//! `wmall channel`. A client has one configuration file per channel, `channels/NAME.toml`, next to
+//! its main configuration file.
 
 use wmall_chain::{Config, InitOptions};
 use wmall_chain_api::GenesisFiles;
@@ -98,7 +99,8 @@ fn failed(error: &dyn std::error::Error) -> Failure {
     Failure::local("cannot set up the channel", error)
 }
 
-/// Writes this client's configuration for a channel, unless it has one.
+/// Writes this client's configuration file for a channel, unless the file exists, and prints how to
+/// use it.
 fn remember(
     context: &Context,
     name: &str,
@@ -119,6 +121,7 @@ fn remember(
             genesis: genesis?,
             access: None,
         });
+
         create_directory(&directory(context)?)?;
         write_config(
             &file,
@@ -130,13 +133,14 @@ fn remember(
             .to_text(),
         )?;
     }
+
     line(&format!(
         "use the channel with `wmall --config {}`",
         file.display()
     ))
 }
 
-/// Fails if this client knows another channel by this name.
+/// Fails if this client already has a different channel with this name.
 fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome {
     let file = config_of(context, name)?;
     if file.exists()
@@ -152,6 +156,8 @@ fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome 
     Ok(())
 }
 
+/// Sets up a new member's validator in `dir`, and writes its signed request for a seat to the file
+/// `ready`.
 async fn join(
     context: &Context,
     genesis: &Path,
@@ -170,6 +176,7 @@ async fn join(
         ))
     })?;
     let name = name.as_str();
+
     let copy = GenesisFiles::new(&dir.join("genesis"));
     let user = init::store_name(Some(name), &validator.name)?;
     check_name(context, name, &files)?;
@@ -182,6 +189,7 @@ async fn join(
                 .hint("use another directory"),
         );
     }
+
     let asked = async {
         Ok::<_, Failure>(
             context
@@ -199,6 +207,7 @@ async fn join(
                 .hint("pass --epoch; a member's `wmall channel ls` shows it")
         })?,
     };
+
     let scope = |bucket: Result<_, _>| {
         Ok::<_, Failure>(Scope {
             bucket: Some(bucket.map_err(|e| failed(&e))?),
@@ -209,6 +218,7 @@ async fn join(
         scope(wmall_archive::long_bucket(&id))?,
         scope(wmall_archive::short_bucket(&id))?,
     ];
+
     create_directory(dir)?;
     let equipped = init::equip(
         &context.connect().await?,
@@ -230,6 +240,7 @@ async fn join(
         )),
         _ => failure,
     })?;
+
     if !file.exists() {
         write_config(&file, init::validator_config(validator).to_text())?;
     }
@@ -237,6 +248,7 @@ async fn join(
     if !config.raw.key.exists() {
         wmall_chain::init(&config, InitOptions::default()).map_err(|e| failed(&e))?;
     }
+
     let key = load(&config.raw.key)?;
     let request = dir.join("ready");
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
@@ -249,6 +261,7 @@ async fn join(
             signer,
         )),
     )?;
+
     line(&format!(
         "start validator {} with `wmall --config {} validator run`\nthe channel's council adds it with `wmall chain council seats --add {}`",
         show_key(&key.public()),
@@ -263,6 +276,8 @@ async fn join(
     )
 }
 
+/// Queries the channel that `config` describes. A failure is recorded in the result, so that the
+/// other channels are still listed.
 async fn describe(context: &Context, config: PathBuf) -> Channel {
     let name = config
         .file_stem()
@@ -277,6 +292,7 @@ async fn describe(context: &Context, config: PathBuf) -> Channel {
         members: Vec::new(),
         error: None,
     };
+
     let read = async {
         let chain = context.with_config(config).chain()?;
         shown.chain = Some(chain.genesis().id().0.into());
@@ -307,8 +323,10 @@ async fn list(context: &Context) -> Outcome {
             .is_some_and(|extension| extension == "toml")
     }));
     files.sort();
+
     let channels =
         futures_util::future::join_all(files.into_iter().map(|file| describe(context, file))).await;
+
     let rows = |channel: &Channel| {
         let row = |member: String, address: String| {
             vec![
@@ -326,6 +344,7 @@ async fn list(context: &Context) -> Outcome {
         });
         Vec::from_iter(members.chain(channel.error.clone().map(|error| row("-".into(), error))))
     };
+
     context.format.print(&channels, |channels| {
         table(
             &["channel", "epoch", "validator", "address"],
@@ -362,6 +381,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
                 )
                 .hint("`wmall channel ls` lists them"));
             }
+
             let channel = context.with_config(file.clone());
             let seats = CouncilCommand::Seats {
                 add: Vec::new(),
@@ -370,6 +390,7 @@ pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
                 out,
             };
             council::run(&channel, &channel.chain()?, seats).await?;
+
             context.confirm(format!(
                 "sign and submit it with `--config {}`; then revoke the member's store identity, RPC tokens and entries in `followers.allow`",
                 file.display()

@@ -178,7 +178,8 @@ fn parse_attribute(text: &str) -> Result<(String, String), &'static str> {
         .ok_or("expected NAME=VALUE")
 }
 
-/// Returns the value given for each attribute of the issuer.
+/// Returns the given values in the order of the issuer's attributes. Rejects unknown and duplicate
+/// names.
 fn values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<Option<String>>> {
     let value = |name: &String| {
         given
@@ -187,6 +188,7 @@ fn values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<Option<Str
             .map(|(_, value)| value.clone())
     };
     let values = Vec::from_iter(issuer.attributes.iter().map(value));
+
     if values.iter().flatten().count() != given.len() {
         return Err(
             Failure::usage("an attribute is unknown, or was given twice")
@@ -209,11 +211,13 @@ async fn certify(
             "one command certifies at most {MAX_HOLDERS} holders"
         )));
     }
+
     let mut certificates = Vec::new();
     let issuer = chain.issuer(&key.account()).await?;
     let values: Option<Vec<String>> = values(&issuer, set)?.into_iter().collect();
     let values = values
         .ok_or_else(|| Failure::usage(format!("give --set for each of {:?}", issuer.attributes)))?;
+
     for holder in holders {
         let holder = id_of(holder)?;
         certificates.push(match is_plain {
@@ -230,6 +234,7 @@ async fn certify(
             }
         });
     }
+
     Ok(Act::Certify { certificates }.body())
 }
 
@@ -245,6 +250,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
         asset,
         execute: args,
     } = args;
+
     let issuer = id_of(issuer)?;
     let allowance = match allowance.zip(budget) {
         Some((units, budget)) => {
@@ -259,6 +265,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
         }
         None => None,
     };
+
     let until_ms = now_ms().saturating_add(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
     let terms = PurposeTerms {
         issuer,
@@ -267,6 +274,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
         options,
         allowance,
     };
+
     execute(context, chain, Act::Open { name, terms }.body(), &args).await
 }
 
@@ -279,6 +287,7 @@ async fn fetch(
 ) -> Outcome {
     let file = chain.credential(&load(key)?, issuer).await?;
     write_secret(out, &file.to_bytes())?;
+
     for certificate in file.certificates() {
         context.confirm(format!(
             "saved {:?}, valid until {}",
@@ -301,6 +310,7 @@ async fn enrol(
             Failure::usage(format!("{} is not a valid credential", file.display()))
                 .hint("save it again with `wmall credential fetch`")
         })?;
+
     let payers = args.payers()?;
     if credential
         .certificates()
@@ -310,6 +320,7 @@ async fn enrol(
         return Err(Failure::usage("your known account would send or pay for this, which links it to the pseudonym")
             .hint("use a fresh key from `wmall chain key new`; the purpose's owner can pay with --fee-payer and --draft"));
     }
+
     execute_proven(
         context,
         chain,
@@ -322,6 +333,7 @@ async fn enrol(
 async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome {
     let purpose = chain.purpose(id).await?;
     let attributes = chain.issuer(&purpose.terms.issuer).await?.attributes;
+
     let terms = &purpose.terms;
     let mut lines = vec![
         format!("issuer     {}", terms.issuer.address()),
@@ -332,6 +344,7 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
         .zip(&terms.requires)
         .filter_map(|(name, value)| Some((name, value.as_ref()?)));
     lines.extend(required.map(|(name, value)| printable(&format!("requires   {name}={value}"))));
+
     if let Some(Allowance {
         asset,
         units,
@@ -345,6 +358,7 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
             labels.show(asset, budget)
         ));
     }
+
     lines.push(format!("enrolled   {}", purpose.enrolled));
     lines.extend(
         terms
@@ -353,6 +367,7 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
             .zip(&purpose.votes)
             .map(|(option, votes)| printable(&format!("votes      {votes} for {option}"))),
     );
+
     context.format.print(
         &ShownPurpose {
             purpose,
@@ -362,7 +377,8 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome
     )
 }
 
-/// Returns the client for a command. A session proves its key, so that a visitor's token is enough.
+/// Returns the chain client for a command. For a command that a session signs, the client proves
+/// that it holds the session key, so that a visitor's token is enough.
 fn client_for(context: &Context, command: &CredentialCommand) -> Outcome<ChainClient> {
     let chain = context.chain()?;
     let session = match command {
@@ -375,7 +391,7 @@ fn client_for(context: &Context, command: &CredentialCommand) -> Outcome<ChainCl
         _ => None,
     };
 
-    // A draft needs no key file.
+    // The key may be missing, because a draft needs no key file.
     Ok(match session {
         Some(key) => chain.with_session(&key),
         None => chain,
@@ -444,6 +460,7 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
                 Failure::usage(format!("there is no option {option:?}"))
                     .hint(format!("the options are {options:?}"))
             })?;
+
             (
                 Act::Vote {
                     purpose,
@@ -469,5 +486,6 @@ pub(crate) async fn run(context: &Context, command: CredentialCommand) -> Outcom
         }
         CredentialCommand::Show(purpose) => return show(context, chain, &purpose.id()?).await,
     };
+
     execute(context, chain, body, &args).await
 }

@@ -114,6 +114,7 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
             "a hidden payment moves at least 1 unit, for the key's own account",
         ));
     }
+
     if chain
         .pool(asset)
         .await?
@@ -124,8 +125,10 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
         return Err(Failure::usage("the asset's auditor must sign too")
             .hint("add --draft FILE; the auditor runs `wmall hidden audit FILE --sign`, and then anyone `wmall chain submit FILE`"));
     }
+
     let reference = args.reference.unwrap_or_default();
-    // A retry may no longer have the notes to build the payment from.
+    // Look for an earlier payment with this reference first. On a retry, the notes needed to build
+    // the payment may already be spent.
     if !reference.is_empty()
         && let Some(first) = chain.reference(&key.account(), &reference).await?
     {
@@ -145,9 +148,11 @@ async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: Mov
         }
         return repeated(context, chain, &first).await;
     }
+
     if payment == Payment::Shield && args.execute.payers()?.len() == 1 {
         ensure_registered(context, chain, &key).await?;
     }
+
     execute_proven(
         context,
         chain,
@@ -167,6 +172,7 @@ async fn balance(context: &Context, chain: &ChainClient, asset: AssetId, key: &K
     let units = notes
         .iter()
         .fold(0u64, |sum, note| sum.saturating_add(note.units));
+
     context.format.print(
         &Balance { units, notes, pool },
         |Balance { notes, .. }| {
@@ -198,6 +204,7 @@ async fn audit(
     let sender = draft.unsigned.sender;
     let planner = chain.planner(key);
     let (action, notes) = planner.audit(&draft).await?;
+
     let signed = if approve {
         Some(
             planner
@@ -208,6 +215,7 @@ async fn audit(
     } else {
         None
     };
+
     let asset = action.asset;
     let labels = Labels::of(chain, [action.asset]).await;
     let shown = Audit {
@@ -218,6 +226,7 @@ async fn audit(
         notes,
         signed: approve,
     };
+
     context.format.print(
         &shown,
         |Audit {
@@ -238,6 +247,7 @@ async fn audit(
                     note.owner.address()
                 )
             });
+
             let next = if approve {
                 "signed; send it with `wmall chain submit`"
             } else {
@@ -250,6 +260,7 @@ async fn audit(
             )
         },
     )?;
+
     signed.map_or(Ok(()), |signed| replace(file, &encode(&signed)))
 }
 
@@ -266,8 +277,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenC
                 None => None,
             };
             if let Some(auditor) = &auditor {
+                // Fails if the auditor has not registered a reader key.
                 chain.reader_of(auditor).await?;
             }
+
             let asset = asset.id(chain).await?;
             let body = Act::Enable { asset, auditor }.body();
             match out {

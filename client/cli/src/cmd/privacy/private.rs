@@ -145,7 +145,7 @@ fn registration(key: &KeyFile) -> wmall_ledger::Body {
     .body()
 }
 
-/// Publishes the key's own reader key, if the chain does not have it.
+/// Registers the account's reader key on the chain, unless it is already registered.
 pub(super) async fn ensure_registered(
     context: &Context,
     chain: &ChainClient,
@@ -158,7 +158,7 @@ pub(super) async fn ensure_registered(
     Ok(())
 }
 
-/// The connections and the key of a command on one collection.
+/// The clients and the signing key that a command uses to work on one collection.
 struct Session {
     store: Client,
     chain: ChainClient,
@@ -180,6 +180,7 @@ impl Session {
         PrivateRecords::open(&self.store, &self.chain, &self.key, &self.collection).await
     }
 
+    /// Signs and executes the action that `act` builds from the collection's name.
     async fn step(&self, act: impl FnOnce(String) -> Act) -> Outcome {
         self.chain
             .planner(&self.key)
@@ -195,22 +196,27 @@ impl Session {
             ))
             .hint("use a bucket from `wmall bucket create NAME --undelete 0s`"));
         }
+
         ensure_registered(context, &self.chain, &self.key).await?;
         self.step(|collection| Act::Create {
             collection,
             bucket: bucket.to_string(),
         })
         .await?;
-        // The members of an existing collection may run release 0.2.0.
+
+        // Other members of an existing collection may run release 0.2.0, so their collection
+        // becomes immutable only with `--immutable`.
         if (immutable || self.chain.collection(&self.collection).await?.members.len() == 1)
             && self.store.supports_attributes().await?
         {
             self.records().await?.make_immutable().await?;
         }
+
         context.confirm(format!("collection {} is ready", self.collection));
         Ok(())
     }
 
+    /// Adds or removes a member on the chain, and then updates the readers of the existing records.
     async fn grant(&self, context: &Context, account: Recipient, why: Regrant) -> Outcome {
         let is_member = why != Regrant::Removed;
         let account = account.checked(&self.chain).await?;
@@ -221,6 +227,7 @@ impl Session {
             is_member,
         })
         .await?;
+
         if self
             .chain
             .collection(&self.collection)
@@ -235,11 +242,13 @@ impl Session {
             )
             .hint("run it again; no record was changed"));
         }
+
         let report = |id, error| {
             eprintln!("record {}: {error}", Hex(id));
             failed += 1;
         };
         let count = self.records().await?.regrant(why, report).await?;
+
         let change = if is_member {
             "can now"
         } else {
@@ -252,6 +261,7 @@ impl Session {
         if why == Regrant::Added {
             context.confirm("note: a member that runs release 0.2.0 needs --rewrite");
         }
+
         if failed > 0 {
             return Err(Failure::check(
                 "corrupt",
@@ -271,6 +281,7 @@ impl Session {
             .inspect_err(|_| {
                 eprintln!("some records may not be recovered or purged yet; run this again")
             })?;
+
         missing
             .iter()
             .for_each(|id| eprintln!("record {} was not found", Hex(*id)));
@@ -278,20 +289,24 @@ impl Session {
             return Err(Failure::check("not_found", format!("records that cannot be read: {}", missing.len()))
                 .hint("start all data nodes, use the owner's key, and pass the list of `wmall meta rebuild` as --files"));
         }
+
         context.confirm("every record can be read by the current members");
         Ok(())
     }
 
     async fn put(&self, context: &Context, content: &[u8]) -> Outcome {
         let records = self.records().await?;
+        // Plan a commitment with a random id first, so that nothing is stored if the chain would
+        // reject it.
         let commit = Act::Commit {
             collection: self.collection.clone(),
             id: wmall_runtime::random::bytes(),
         }
         .body();
         self.chain.planner(&self.key).plan(commit).await?;
+
         let id = records.store(content).await?;
-        // The file stays even if this fails, because the commitment may still execute.
+        // Keep the stored file even if this call fails, because the transaction may still execute.
         let committed = self.step(|collection| Act::Commit { collection, id }).await;
         committed.inspect_err(|_| {
             eprintln!(
@@ -299,6 +314,7 @@ impl Session {
                 Hex(id)
             )
         })?;
+
         context
             .format
             .print(&Stored { id: Hex(id) }, |stored| stored.id.to_string())
@@ -326,6 +342,7 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
         "members: {}",
         Vec::from_iter(collection.members.iter().map(|member| member.address())).join(", ")
     ));
+
     let mut listing = Listing::new(context.format, &["id", "author", "added", "purged"]);
     loop {
         let page = chain.private_records(&collection, after).await?;
@@ -337,6 +354,7 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
                 one.purged_ms.map_or("-".into(), time),
             ]
         })?;
+
         let Some(last) = page.last() else {
             return listing.end();
         };
@@ -349,10 +367,12 @@ fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&P
     let bytes = read_at_most(file, 2 * MAX_PRIVATE_BYTES)?;
     let (record, content) =
         Disclosure::verify(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
+
     out.map_or(Ok(()), |out| write_secret(out, content))?;
     if out == Some(Path::new("-")) {
         return Ok(());
     }
+
     context.format.print(&record, |record| {
         let author = record.author.address();
         let when = time(record.time_ms);
@@ -443,10 +463,12 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
             session
                 .step(|collection| Act::Purge { collection, id })
                 .await?;
+
             let deleted = session.records().await?.delete(&id).await;
             deleted.inspect_err(|_| {
                 eprintln!("the record is marked as purged, but its file may remain; run this again")
             })?;
+
             context.confirm(
                 "purged the record; the data nodes erase its encrypted chunks within their grace periods",
             );

@@ -98,6 +98,7 @@ pub(crate) struct Check {
     pub(super) advice: Option<&'static str>,
 }
 
+/// Builds a `Check`, keeping `advice` only if the check did not pass.
 fn check(what: &'static str, verdict: Verdict, found: String, advice: &'static str) -> Check {
     Check {
         what,
@@ -128,6 +129,7 @@ pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
             "a link may have up to 300 ms and 2% loss; check the line and its load; see docs/guides/sites.md"
         }
     };
+
     check(
         "link",
         poor_if(is_poor),
@@ -159,6 +161,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
             "set `LimitNOFILE=1048576` in the systemd unit, or run `ulimit -Hn 1048576`",
         ),
     ];
+
     for (what, granted, advice) in [
         (
             "receive buffers",
@@ -182,6 +185,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
             advice,
         ));
     }
+
     let clock = match facts.is_clock_synchronized {
         Some(true) => "is synchronized",
         Some(false) => "is not synchronized",
@@ -194,6 +198,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
         clock.into(),
         advice,
     ));
+
     checks.extend(evaluate_disk(&facts.disk));
     checks.extend(facts.ports.iter().map(|(address, is_free)| {
         let found = format!(
@@ -211,6 +216,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
             "unless the node itself is running, find the process with `ss -lnptu`",
         )
     }));
+
     let of_node = |certificate: &Result<Duration, String>| match certificate {
         Ok(left) => evaluate_certificate(
             "node's certificate",
@@ -225,6 +231,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
         ),
     };
     checks.extend(facts.certificate.as_ref().map(of_node));
+
     match &facts.cluster {
         Some(cluster) => checks.extend(evaluate_cluster(cluster)),
         None => {
@@ -232,6 +239,7 @@ pub(super) fn evaluate(facts: &Facts) -> Vec<Check> {
             checks.push(check("cluster", Verdict::Fine, found.into(), ""));
         }
     }
+
     checks
 }
 
@@ -255,6 +263,7 @@ fn evaluate_disk(disk: &Disk) -> [Check; 3] {
         took if took < IMPOSSIBLE_SYNC => Verdict::Wrong,
         took => poor_if(took > SLOW_SYNC),
     };
+
     [
         check(
             "file system",
@@ -295,12 +304,14 @@ fn evaluate_cluster(cluster: &Result<ClusterFacts, String>) -> Vec<Check> {
             return vec![check("cluster", Verdict::Wrong, why.clone(), advice)];
         }
     };
+
     let own = env!("CARGO_PKG_VERSION");
     let others: Vec<&str> = releases
         .iter()
         .map(String::as_str)
         .filter(|version| *version != own)
         .collect();
+
     vec![
         check("cluster", Verdict::Fine, "answers".into(), ""),
         check(
@@ -377,6 +388,7 @@ mod tests {
             found(|f| (f.is_clock_synchronized, f.receive_buffer, f.cluster) = (None, None, None)),
             []
         );
+
         assert_eq!(
             found(|f| f.has_avx2 = false),
             [("processor", Verdict::Poor)]
@@ -393,6 +405,7 @@ mod tests {
             found(|f| f.is_clock_synchronized = Some(false)),
             [("clock", Verdict::Poor)]
         );
+
         assert_eq!(
             disk(|d| d.kind = 0x0102_1994),
             [("file system", Verdict::Wrong)]
@@ -406,6 +419,7 @@ mod tests {
             [("durable writes", Verdict::Wrong)]
         );
         assert_eq!(disk(|d| d.free = 0), [("room", Verdict::Poor)]);
+
         assert_eq!(found(|f| f.ports[0].1 = false), [("port", Verdict::Poor)]);
         let of_node = |certificate| found(|f| f.certificate = Some(certificate));
         assert_eq!(
@@ -416,6 +430,7 @@ mod tests {
             of_node(Err("no file".into())),
             [("node's certificate", Verdict::Wrong)]
         );
+
         assert_eq!(
             found(|f| f.cluster = Some(Ok(cluster("0.0.1")))),
             [("version", Verdict::Poor)]

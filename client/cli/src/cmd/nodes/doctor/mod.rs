@@ -52,6 +52,7 @@ pub(crate) async fn run(
     let disk = disk.map_err(|error| Failure::local("cannot measure the disk", &error))?;
     let path = folder.display();
     let disk = disk.map_err(|error| Failure::local(format!("cannot write to {path}"), &error))?;
+
     let sysctl = |name| {
         std::fs::read_to_string(format!("/proc/sys/net/core/{name}"))
             .ok()?
@@ -70,6 +71,7 @@ pub(crate) async fn run(
         certificate: node.and_then(certificate_of),
         cluster: probe_cluster(context).await,
     };
+
     let mut checks = evaluate(&facts);
     let is_connected = matches!(facts.cluster, Some(Ok(_)));
     checks.extend(
@@ -78,6 +80,7 @@ pub(crate) async fn run(
             .iter()
             .map(evaluate_link),
     );
+
     context.format.print(&checks, |checks| describe(checks))?;
     let wrong = checks
         .iter()
@@ -103,10 +106,12 @@ async fn links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure>
                 path,
             });
         }
+
         let network = store_network(&store, &store.status().await?).await?;
         links.extend(network.between_sites().into_iter().cloned());
         store.close().await;
     }
+
     links.extend(
         chain_network(context)
             .await
@@ -151,12 +156,16 @@ fn measure(folder: &Path) -> std::io::Result<Disk> {
             file.sync_data()?;
             times.push(started.elapsed());
         }
+
         times.sort_unstable();
         Ok(times)
     });
+
+    // Remove the probe file even if a write failed, but report the write error first.
     let removed = std::fs::remove_file(&path);
     let times = times?;
     removed?;
+
     let free = volume::free_bytes(folder)?;
     let size = volume::size(folder)?;
     let kind = rustix::fs::statfs(folder)?.f_type as u64;
@@ -176,6 +185,7 @@ fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     let config: toml::Table = text
         .parse()
         .map_err(|error| Failure::local("cannot parse the node's configuration", &error))?;
+
     // Top-level addresses carry QUIC (UDP). Addresses inside sections carry HTTP (TCP).
     let own = [config.get("listen"), config.get("join_listen")]
         .into_iter()
@@ -183,10 +193,12 @@ fn ports_of(config: &Path) -> Result<Vec<(String, bool)>, Failure> {
     let own = own
         .filter_map(toml::Value::as_str)
         .map(|at| (at.to_string(), UdpSocket::bind(at).is_ok()));
+
     let sections = config
         .values()
         .filter_map(|section| section.get("listen")?.as_str());
     let served = sections.map(|at| (at.to_string(), TcpListener::bind(at).is_ok()));
+
     Ok(own.chain(served).collect())
 }
 
@@ -200,6 +212,7 @@ fn certificate_of(config: &Path) -> Option<Result<Duration, String>> {
         .and_then(toml::Value::as_str)
         .unwrap_or("identity");
     let folder = config.parent()?.join(named);
+
     let identity = Identity::load(&folder).map_err(|error| error.to_string());
     (is_named || folder.exists())
         .then(|| identity.map(|identity| identity.peer().remaining(now_ms())))
@@ -238,18 +251,23 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
         Ok(identity) => identity.peer().remaining(now_ms()),
         Err(error) => return Some(Err(error.to_string())),
     };
+
     let looked = async {
         let store = context.connect().await?;
         let sent_ms = now_ms();
         let status = store.status().await;
         let received_ms = now_ms();
         store.close().await;
+
         let status = status?;
+        // The cluster read its clock during the call, so only a time outside that interval counts
+        // as skew.
         let off_ms = sent_ms
             .saturating_sub(status.now_ms)
             .max(status.now_ms.saturating_sub(received_ms));
         Ok::<_, Failure>((status, off_ms))
     };
+
     let facts = looked.await.map(|(status, off_ms)| {
         let members = status
             .members

@@ -107,6 +107,7 @@ fn problem_line(problem: &FileProblem) -> String {
     } else {
         format!(" (try: {hint})")
     };
+
     format!("{verdict} {name:?}: {reason}{hint}")
 }
 
@@ -120,6 +121,7 @@ pub(super) fn summary_text(summary: &TransferSummary) -> String {
         (summary.skipped, "skipped"),
         (summary.failed, "failed"),
     ];
+
     let totals: Vec<_> = counts
         .iter()
         .filter(|(count, _)| *count > 0)
@@ -130,6 +132,7 @@ pub(super) fn summary_text(summary: &TransferSummary) -> String {
     } else {
         totals.join(", ")
     };
+
     summary
         .skips
         .iter()

@@ -24,6 +24,7 @@ pub(crate) fn parse_remote(text: &str) -> Result<Remote, Failure> {
         Failure::usage(format!("{text:?} is not BUCKET/PREFIX/: {why}"))
             .hint("write BUCKET/ for a whole bucket")
     };
+
     let (bucket, prefix) = text
         .split_once('/')
         .ok_or_else(|| invalid(&"it has no slash"))?;
@@ -31,6 +32,7 @@ pub(crate) fn parse_remote(text: &str) -> Result<Remote, Failure> {
     if !prefix.is_empty() {
         ObjectName::new(prefix).map_err(|error| invalid(&error))?;
     }
+
     let slash = if prefix.is_empty() || prefix.ends_with('/') {
         ""
     } else {
@@ -91,7 +93,7 @@ pub(crate) async fn change(
     run_once(context, &transfer).await
 }
 
-/// Runs one pass, prints its summary, and fails if any file did.
+/// Runs one pass and prints its summary. Returns an error if the pass or any file failed.
 async fn run_once(context: &Context, transfer: &Transfer) -> Result<(), Failure> {
     let PassResult { summary, ended } = run_pass(transfer, context.format, context.quiet).await?;
     transfer.close().await;

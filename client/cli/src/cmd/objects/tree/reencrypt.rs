@@ -66,6 +66,7 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
         )
     })?;
     shown.summary.verdict()?;
+
     let kept = shown.kept_versions;
     if kept > 0 {
         let what = format!("{kept} noncurrent versions keep an earlier key until they are deleted");
@@ -82,14 +83,17 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
             "warning: removed versions keep an earlier key until they expire, or until --purge-removed"
         );
     }
+
     if shown.summary.has_changes() {
         context.confirm("take a new metadata backup, because earlier ones list only the old files");
     }
+
     if args.strict && !shown.was_strict {
         client
             .change_keyring(&args.bucket, KeyringChange::RequireBinding)
             .await?;
     }
+
     client.close().await;
     Ok(())
 }

@@ -74,13 +74,16 @@ struct FilterArgs {
 }
 
 pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failure> {
-    // A missing directory, as after a failed mount, would reverse a guess. That is too dangerous with `--delete`.
+    // With `--delete`, do not infer the direction from which directory exists. A missing directory,
+    // for example after a failed mount, could reverse the direction and delete files on the wrong
+    // side.
     let is_directory = |path: &OsStr| Path::new(path).is_dir();
     let (direction, directory, remote) = sides(
         &args.source,
         &args.dest,
         (!args.delete).then_some(is_directory),
     )?;
+
     if direction == Direction::Upload {
         check_source(&directory)?;
         remote.check_for_upload()?;
@@ -89,6 +92,7 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
             "--min-age and --purge-grown apply only to uploads",
         ));
     }
+
     let chunk_size = args
         .chunk_size
         .map(|n| u32::try_from(n).unwrap_or(u32::MAX));
@@ -121,13 +125,16 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     }
 }
 
-/// Decides which argument is the directory: the one that cannot be `BUCKET/PREFIX/`, or else, if
-/// `is_directory` is given, the one that exists.
+/// Decides which argument is the local directory, and so the direction of the sync.
+///
+/// The directory is the argument that does not parse as `BUCKET/PREFIX/`. If both parse and
+/// `is_directory` is given, it is the argument that exists as a directory.
 fn sides(
     source: &OsStr,
     dest: &OsStr,
     is_directory: Option<impl Fn(&OsStr) -> bool>,
 ) -> Result<(Direction, PathBuf, Remote), Failure> {
+    // Reject an `s3://` URL here, or it would be taken for a local directory.
     if let Some(url) = [source, dest]
         .iter()
         .filter_map(|side| side.to_str())
@@ -135,12 +142,14 @@ fn sides(
     {
         parse_remote(url)?;
     }
+
     let remote = |side: &OsStr| side.to_str().and_then(|text| parse_remote(text).ok());
     let unclear = |why: &str| {
         Failure::usage(format!("cannot tell the directory from the bucket: {why}")).hint(
             "write the directory as ./DIR or /DIR, and the other side as BUCKET/PREFIX/ or BUCKET/",
         )
     };
+
     let (from, to) = match (remote(source), remote(dest)) {
         (Some(from), Some(to)) => {
             match is_directory.map(|is_directory| (is_directory(source), is_directory(dest))) {
@@ -151,6 +160,7 @@ fn sides(
         }
         sides => sides,
     };
+
     match (from, to) {
         (_, Some(to)) => Ok((Direction::Upload, source.into(), to)),
         (Some(from), None) => Ok((Direction::Download, dest.into(), from)),
@@ -172,6 +182,7 @@ async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Re
         if summary.has_changes() || failures.as_ref() != Some(&summary.problems()) {
             print_summary(&summary, context, false)?;
         }
+
         let reason = ended
             .as_ref()
             .err()
@@ -181,12 +192,15 @@ async fn watch(context: &Context, transfer: &Transfer, interval: Duration) -> Re
             Ok(()) if error.is_some() => context.confirm("synchronising works again"),
             _ => {}
         }
-        // Scanning a large directory in which nothing changes takes at most half of the time.
+
+        // After a pass without changes, sleep at least as long as the pass took, so that scanning a
+        // large idle directory takes at most half of the time.
         let idle_pass = if summary.has_changes() || reason.is_some() {
             Duration::ZERO
         } else {
             begun.elapsed()
         };
+
         failures = Some(summary.problems());
         error = reason;
         tokio::time::sleep(interval.max(idle_pass)).await;
@@ -205,6 +219,7 @@ mod tests {
                 .map(|(direction, ..)| direction)
                 .ok()
         };
+
         for (directory, remote) in [
             ("./d", "b/"),
             ("/d/e", "here/p"),
@@ -222,6 +237,7 @@ mod tests {
                 "{directory}"
             );
         }
+
         for (source, dest) in [
             ("a/", "b/"),
             ("here/a", "here/b"),
