@@ -19,6 +19,7 @@ fn commit_of_checkout() -> Option<String> {
 
     // The sources may have been unpacked inside an unrelated repository.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
+
     // The reflog changes with every commit and checkout.
     let watched = ["HEAD", "logs/HEAD"]
         .into_iter()
@@ -26,6 +27,7 @@ fn commit_of_checkout() -> Option<String> {
     for path in watched.filter(|path| std::path::Path::new(path).exists()) {
         println!("cargo::rerun-if-changed={path}");
     }
+
     git(&["rev-parse", "--short=12", "HEAD"])
 }
 

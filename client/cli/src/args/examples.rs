@@ -1,4 +1,5 @@
-//! An example for each command, shown under its help. A command of the ledger declares its own, as `after_help`.
+//! An example for each command, shown under its help. Chain commands declare their own examples
+//! with `after_help`.
 
 /// Example command lines. `$CID`, `$ACCOUNT` and `$TX` stand for values that other commands print. Tokens are
 /// passed in the environment, because other users of the machine can see a command line.
@@ -199,6 +200,8 @@ struct Example {
     words: Vec<&'static str>,
 }
 
+/// Adds examples to `command`, which is `depth` levels below the root, and to its subcommands. An
+/// example declared with `after_help` takes precedence over `examples`.
 fn add_examples(command: clap::Command, depth: usize, examples: &[&Example]) -> clap::Command {
     let declared = command.get_after_help().map(ToString::to_string);
     let example = declared
@@ -208,6 +211,7 @@ fn add_examples(command: clap::Command, depth: usize, examples: &[&Example]) -> 
         Some(example) => command.after_help(format!("Example:\n  {example}")),
         None => command,
     };
+
     command.mut_subcommands(|inner| {
         let name = inner.get_name();
         let mut own = examples.to_vec();
@@ -229,7 +233,7 @@ mod tests {
     use super::*;
 
     static COMMAND: LazyLock<clap::Command> = LazyLock::new(crate::args::command);
-    /// With the global options copied into each subcommand.
+    /// The command definition, with the global options copied into each subcommand.
     static BUILT: LazyLock<clap::Command> = LazyLock::new(|| {
         let mut command = COMMAND.clone();
         command.build();
@@ -279,6 +283,7 @@ mod tests {
             "HOST:PORT" => "h:1".into(),
             word => word.to_string(),
         };
+
         let (before, command) = line.split_once("wmall ").unwrap();
         let command = command
             .split(" > ")
@@ -288,12 +293,14 @@ mod tests {
             .next()
             .unwrap();
         let mut words: Vec<String> = command.split_whitespace().map(value).collect();
+
         // The token comes from the environment, set on this line or an earlier one.
         let joins =
             words.iter().any(|word| word == "init") && words.iter().any(|word| word == "--dir");
         if before.contains("WMALL_TOKEN") || (joins && command.contains("-node init")) {
             words.extend(["--join".into(), token.clone()]);
         }
+
         // The key may come from the environment too, through `export WMALL_KEY=…`.
         words.insert(0, "wmall".into());
         let found = COMMAND
@@ -308,6 +315,7 @@ mod tests {
                     Err(error)
                 }
             });
+
         let parsed = found.and_then(|found| Args::from_arg_matches(&found));
         assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
     }
@@ -362,6 +370,7 @@ mod tests {
                 if path.extension().is_none_or(|extension| extension != "md") {
                     continue;
                 }
+
                 let text = std::fs::read_to_string(&path).unwrap();
                 let in_sentences = text
                     .split('`')
@@ -370,17 +379,20 @@ mod tests {
                 in_sentences
                     .filter(|_| !path.ends_with("formats.md"))
                     .for_each(assert_words_are_known);
+
                 let commands = commands_in(&text);
                 commands.iter().for_each(|line| assert_parses(line));
                 count += commands.len();
             }
         }
+
         assert!(count > 80, "{count} commands were found");
     }
 
     #[test]
     fn each_command_has_an_example_that_parses() {
         EXAMPLES.iter().for_each(|example| assert_parses(example));
+
         for leaf in leaves(&COMMAND, "") {
             let command = leaf.split(' ').fold(&*COMMAND, |outer, name| {
                 outer.find_subcommand(name).unwrap()

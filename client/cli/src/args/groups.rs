@@ -142,6 +142,7 @@ pub(super) fn with_grouped_help(root: Command) -> Command {
         }
         text += &format!("  Example: {example}\n\n");
     }
+
     root.help_template(format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{text}{heading}Global options:{heading:#}\n{{options}}\n\n\
          `wmall help COMMAND` describes a command."
@@ -164,6 +165,7 @@ pub(super) fn with_short_help(root: Command) -> Command {
                 .map(|names| format!("  {}\n", names.join(" "))),
         );
     }
+
     root.help_template(format!("{{usage-heading}} {{usage}}\n\n{text}\n`wmall --help` describes these and the options; `wmall help COMMAND`, just one."))
 }
 
@@ -194,11 +196,13 @@ mod tests {
         grouped.sort_unstable();
         all.sort_unstable();
         assert_eq!(grouped, all);
+
         for Group { example, .. } in GROUPS {
             root.clone()
                 .try_get_matches_from(example.replace("$ACCOUNT", &"0".repeat(64)).split(' '))
                 .unwrap();
         }
+
         let help = root.render_help().to_string();
         assert!(
             help.split_once("Global options:")

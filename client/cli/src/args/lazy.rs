@@ -6,7 +6,8 @@ use std::cell::Cell;
 use clap::{ArgMatches, Command, Error, FromArgMatches, Subcommand};
 
 thread_local! {
-    /// Clap's derived code passes no context to [`Lazy`].
+    /// Whether to skip the groups that the command line does not name. This is a thread-local
+    /// because clap's derived code passes no context to [`Lazy`].
     static SKIP_UNNAMED: Cell<bool> = const { Cell::new(false) };
 }
 

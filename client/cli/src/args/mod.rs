@@ -89,6 +89,7 @@ fn parse_valid() -> Option<Args> {
     Args::from_arg_matches(&command.try_get_matches().ok()?).ok()
 }
 
+/// Parses the command line with the complete definition, which help and usage errors need.
 fn parse_with_help() -> Args {
     let wants_all = std::env::args_os().any(|word| word == "--help" || word == "help");
     let mut command = if wants_all {
@@ -96,6 +97,7 @@ fn parse_with_help() -> Args {
     } else {
         groups::with_short_help(command())
     };
+
     let found = command.try_get_matches_from_mut(std::env::args_os());
     let args = found.and_then(|found| Args::from_arg_matches(&found));
     args.unwrap_or_else(|error| refuse(&error.format(&mut command)))
@@ -109,6 +111,7 @@ fn refuse(error: &clap::Error) -> ! {
             .map(|word| word.to_string_lossy().into_owned()),
     );
     let format = wanted_format(words.iter().cloned());
+
     if error.kind() == ErrorKind::InvalidSubcommand
         && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
         && let Some(hint) = suggest::for_unknown(&command(), &words, unknown)
@@ -123,9 +126,11 @@ fn refuse(error: &clap::Error) -> ! {
             .report(format);
         std::process::exit(error.exit_code())
     }
+
     if !error.use_stderr() || format == Format::Table {
         error.exit();
     }
+
     let text = error.to_string();
     let reason = match error.kind() {
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command was given".into(),
@@ -489,6 +494,7 @@ mod tests {
             };
             assert_eq!((ls.after.unwrap().as_str(), ls.limit), (name, Some(5)));
         }
+
         let Ok(Command::Get(get)) =
             parsed(&["wmall", "get", "b/n", "-O", "-out", "--range", "0-9"])
         else {
@@ -498,10 +504,12 @@ mod tests {
             (get.out, get.range),
             (Some("-out".into()), Some((0, Some(9))))
         );
+
         let Ok(Command::Put(put)) = parsed(&["wmall", "put", "--", "-file"]) else {
             panic!("put")
         };
         assert_eq!(put.file, PathBuf::from("-file"));
+
         // An optional value must not consume a word that looks like an option.
         let Ok(Command::Node(Lazy(NodeCommand::Drain { args, .. }))) =
             parsed(&["wmall", "node", "drain", "data-1", "--wait", "--yes"])
@@ -509,6 +517,7 @@ mod tests {
             panic!("drain");
         };
         assert!(args.consent.yes && args.wait.is_some());
+
         assert!(
             parsed(&["wmall", "ls", "b", "--after"]).is_err(),
             "nothing follows"

@@ -2,7 +2,7 @@
 
 use clap::Command;
 
-/// Words that people try, and the commands that do the job.
+/// Command names that users are likely to guess, each with the real commands to suggest.
 const SYNONYMS: &[(&str, &[&str])] = &[
     ("balance", &["chain account"]),
     ("key new", &["key create"]),
@@ -19,7 +19,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
 ];
 const MAX_SUGGESTIONS: usize = 5;
 
-/// Returns every visible command below `parent`, with its words.
+/// Returns every visible command below `parent`, with its path, such as `bucket create`.
 pub(crate) fn all_commands(parent: &Command) -> Vec<(String, &Command)> {
     let mut all = Vec::new();
     for command in parent
@@ -48,6 +48,7 @@ pub(super) fn for_unknown(root: &Command, line: &[String], unknown: &str) -> Opt
         }
     }
     typed += unknown;
+
     let synonyms = SYNONYMS
         .iter()
         .filter(|(tried, _)| *tried == typed)
@@ -57,6 +58,7 @@ pub(super) fn for_unknown(root: &Command, line: &[String], unknown: &str) -> Opt
         .iter()
         .map(|(words, _)| words.as_str())
         .filter(|words| words.ends_with(&format!(" {typed}")));
+
     let describe = |words| {
         let about = all
             .iter()
@@ -87,6 +89,7 @@ mod tests {
         let quoted = wmall_chain_runtime::result_codes()
             .iter()
             .flat_map(|result| result.hint.split('`'));
+
         let exists = |line: &str| {
             let (words, option) = line
                 .split_once(" --")
@@ -98,6 +101,7 @@ mod tests {
             all.iter()
                 .any(|(known, command)| known == words && (option.is_none() || has_option(command)))
         };
+
         let unknown = Vec::from_iter(
             quoted
                 .filter_map(|text| text.strip_prefix("wmall "))
@@ -113,6 +117,7 @@ mod tests {
             let words = Vec::from_iter(line.split(' ').map(String::from));
             for_unknown(&root, &words, words.last().unwrap()).unwrap_or_default()
         };
+
         for (tried, commands) in SYNONYMS {
             assert!(
                 commands
@@ -121,6 +126,7 @@ mod tests {
                 "{tried}"
             );
         }
+
         assert!(suggest("-o json key new").contains("`wmall chain key new`"));
         assert_eq!(suggest("frobnicate"), "");
     }

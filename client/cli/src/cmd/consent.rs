@@ -34,6 +34,7 @@ pub(crate) async fn given(
     if consent.yes || !std::io::stdin().is_terminal() {
         return Ok(true);
     }
+
     // Report a rejection before prompting the user.
     store.dry_run(operation.clone()).await?;
     at_a_terminal(false, what).await.map(|()| true)
@@ -55,6 +56,7 @@ pub(crate) async fn explicit(yes: bool, what: &str, hint: &str) -> Result<(), Fa
         let why = "this may lose acknowledged data and needs confirmation; nothing was changed";
         return Err(Failure::refused(why).hint(hint));
     }
+
     let what = what.to_string();
     let asked = wmall_tasks::blocking(move || ask(&what)).await;
     asked
@@ -68,11 +70,13 @@ fn ask(what: &str) -> Result<bool, Failure> {
     write!(err, "{what}\nContinue? [y/N] ")
         .and_then(|()| err.flush())
         .map_err(failed)?;
+
     let mut answer = String::new();
     std::io::stdin()
         .lock()
         .read_line(&mut answer)
         .map_err(failed)?;
+
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(true),
         _ => Err(Failure::check("declined", "nothing was changed")

@@ -96,7 +96,8 @@ fn default_config() -> Result<PathBuf, Failure> {
     Ok(base.join("wmall").join("client.toml"))
 }
 
-/// Tells a new user how to get a client configuration.
+/// Converts a configuration error to a failure. If the file is missing, the hint tells a new user
+/// how to get one.
 fn unconfigured(error: ConfigError) -> Failure {
     let is_missing =
         matches!(&error, ConfigError::Read { source, .. } if source.kind() == ErrorKind::NotFound);

@@ -17,6 +17,7 @@ pub(crate) struct SignArgs {
 /// An account, given by its address, its id or the path of its key file.
 #[derive(Debug, Clone)]
 pub(crate) enum AccountOf {
+    /// The account's id, parsed from an address or from hexadecimal digits.
     Name(Hex),
     Key(PathBuf),
 }
@@ -40,6 +41,8 @@ pub(crate) fn id_of(account: AccountOf) -> Outcome<AccountId> {
     })
 }
 
+/// Parses an address or an account id. Other text is taken as the path of a key file, if it does
+/// not resemble an address or if that path exists.
 pub(crate) fn parse_account(text: &str) -> Result<AccountOf, String> {
     match text.parse::<AccountId>() {
         Ok(id) => Ok(AccountOf::Name(id.into())),
@@ -63,7 +66,8 @@ pub(crate) fn address(id: impl Into<Hex>) -> String {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Recipient {
     id: AccountId,
-    /// Whether it was given as an address, which cannot be a public key.
+    /// Whether the account was given as an address. Unlike hexadecimal digits, an address cannot be
+    /// confused with a public key.
     is_address: bool,
 }
 
@@ -80,8 +84,8 @@ impl std::str::FromStr for Recipient {
 }
 
 impl Recipient {
-    /// Returns the account. Rejects an escrow account of the ledger, and hexadecimal digits that are a public key
-    /// which the chain knows.
+    /// Returns the account id, after checking for mistakes that would lose funds. Rejects the
+    /// ledger's escrow accounts, and a known public key that was given in place of an account id.
     pub(crate) async fn checked(self, chain: &ChainClient) -> Outcome<AccountId> {
         if let Some(name) =
             account_name(&self.id).filter(|_| ![fee_pot(), wmall::treasury()].contains(&self.id))
@@ -91,6 +95,8 @@ impl Recipient {
             );
             return Err(Failure::usage(why).hint("nothing was sent; use the payee's address"));
         }
+
+        // The account that the user meant, if the digits are really a public key.
         let owner = AccountId::of(&self.id.0);
         let genesis = chain.genesis();
         let is_used = async |account: AccountId| {
@@ -103,6 +109,7 @@ impl Recipient {
                 .ok()?;
             Some(!found.holdings.is_empty() || found.nonces.iter().any(|nonce| *nonce > 0))
         };
+
         let mut founders = genesis
             .validators
             .iter()
@@ -113,6 +120,7 @@ impl Recipient {
             return Err(Failure::usage(BadAddress::KeyAsAccount(owner))
                 .hint("nothing was sent; use the address"));
         }
+
         if !self.is_address
             && std::io::IsTerminal::is_terminal(&std::io::stderr())
             && is_used(self.id).await == Some(false)
@@ -121,6 +129,7 @@ impl Recipient {
                 "warning: this account is unused, and hexadecimal digits could be a public key; prefer addresses"
             );
         }
+
         Ok(self.id)
     }
 }

@@ -1,4 +1,5 @@
-//! `wmall chain allowance`: what accounts without a permit may add to a restricted chain.
+//! `wmall chain allowance`: grants and shows allowances, which limit how much an account without a
+//! permit may add to a restricted chain.
 
 use wmall_chain_runtime::members::Act;
 

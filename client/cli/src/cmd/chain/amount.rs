@@ -1,4 +1,5 @@
-//! Parses and shows assets and amounts. An amount has the asset's decimals; units are its smallest parts.
+//! Parses and formats assets and amounts. An amount is written with the asset's decimals, such as
+//! `2.50`. Units count the asset's smallest denomination, such as `250`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -97,7 +98,8 @@ pub(crate) fn parse_amount(text: &str, decimals: u8) -> Outcome<u64> {
 pub(crate) struct Labels(BTreeMap<AssetId, AssetInfo>);
 
 impl Labels {
-    /// Looks the assets up. One that cannot be proven, as with validators of an older release, is shown in units.
+    /// Looks up the assets. An asset whose lookup fails, for example because an older validator
+    /// cannot prove it, is shown in units.
     pub(crate) async fn of(chain: &ChainClient, assets: impl IntoIterator<Item = AssetId>) -> Self {
         let assets = BTreeSet::from_iter(assets).into_iter().take(MAX_LABELS);
         let found: Vec<_> = stream::iter(assets)
@@ -114,7 +116,8 @@ impl Labels {
         )
     }
 
-    /// Calls `render` twice: to find the assets that it names, and then with their symbols and decimals.
+    /// Renders text with asset symbols and decimals. Calls `render` twice: first to collect the
+    /// assets that the text names, and again after looking them up.
     pub(crate) async fn render<T>(chain: &ChainClient, render: impl Fn(&mut Style<'_>) -> T) -> T {
         let mut assets = Vec::new();
         let mut merchants = BTreeSet::new();
@@ -126,6 +129,7 @@ impl Labels {
             }
             None
         });
+
         let lookups = stream::iter(&merchants)
             .take(MAX_LABELS)
             .map(|merchant| chain.points(merchant));
@@ -137,6 +141,7 @@ impl Labels {
                 .map(|found| (found.merchant, found.asset)),
         );
         assets.extend(points.values());
+
         let labels = Self::of(chain, assets).await;
         render(&mut |part| match part {
             Part::Amount { asset, units } => Some(labels.show(*asset, *units)),
@@ -166,6 +171,7 @@ impl Labels {
         let Some(info) = self.get(asset) else {
             return format!("{units} units of asset {asset}");
         };
+
         let name = info
             .terms
             .as_ref()
@@ -174,7 +180,7 @@ impl Labels {
     }
 }
 
-/// Converts the planner's error, with its amounts as people write them.
+/// Converts a planner error to a failure, formatting its amounts with symbols and decimals.
 pub(crate) async fn with_amounts(chain: &ChainClient, mut error: PlanError) -> Failure {
     if let PlanError::Rejected(rejection) = &mut error {
         rejection.reason = Labels::render(chain, |style| rejection.render(style)).await;
@@ -197,12 +203,14 @@ mod tests {
         ] {
             assert_eq!(parse_amount(text, decimals).unwrap(), units);
         }
+
         for (units, decimals) in [(0, 0), (5, 18), (250, 2), (u64::MAX, 4)] {
             assert_eq!(
                 parse_amount(&show_amount(units, decimals), decimals).unwrap(),
                 units
             );
         }
+
         for (text, reason) in [
             ("1,000", "ambiguous"),
             ("2,5", "ambiguous"),

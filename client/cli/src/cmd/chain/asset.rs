@@ -180,6 +180,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCo
         } => {
             let (asset, units) = amount.of(chain, &asset).await?;
             let to = to.checked(chain).await?;
+
             let act = payments::Act::Issue {
                 asset,
                 to,

@@ -246,6 +246,7 @@ impl Context {
             Failure::usage("the client configuration has no chain")
                 .hint("add a `[chain]` section; see docs/configuration.md")
         })?;
+
         let client = ChainClient::new(chain, self.chain_timeout())?;
         let file = self.chain_file(&client, "verified-epochs")?;
         Ok(client.with_epoch_file(&file))
@@ -253,6 +254,7 @@ impl Context {
 }
 
 pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
+    // These commands do not use the configured chain client.
     match command {
         ChainCommand::Key(command) => return key::key(context, command).await,
         ChainCommand::Token(args) => return token::create(context, args),
@@ -261,6 +263,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         ChainCommand::Verify(args) => return verify::run(context, args),
         _ => {}
     }
+
     let chain = context.chain()?;
     match command {
         ChainCommand::Council(command) => council::run(context, &chain, command).await,
@@ -318,10 +321,12 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
             let transaction: Transaction = decode(&read(&file)?).map_err(|e| {
                 Failure::usage(format!("{} is not a transaction: {}", file.display(), e.0))
             })?;
+
             council::check_signed(&transaction)?;
             council::check_membership(&chain, &transaction.unsigned.body, force).await?;
             council::check_upgrade(&chain, &transaction.unsigned.body).await?;
             council::announce_parameters(&chain, &transaction.unsigned.body).await?;
+
             transaction::submit(context, &chain, &transaction, &args).await
         }
         ChainCommand::Account { account } => account_of(context, &chain, account).await,
@@ -375,6 +380,7 @@ fn read_record(file: &Path) -> Outcome<Vec<u8>> {
         return Err(Failure::check("no_effect", reason)
             .hint("`wmall chain ingest` splits a large file into records"));
     }
+
     Ok(data)
 }
 
@@ -396,6 +402,7 @@ async fn ingest(
         }
         all.push(ingested);
     }
+
     context.format.print(&all, |all| {
         let row = |f: &IngestedFile| {
             let (first, last) = f.blocks.unwrap_or_default();
@@ -448,8 +455,9 @@ struct Balance {
     balance: u64,
     /// `balance` as a decimal string.
     balance_text: String,
+    /// Number of changes to the balance.
     entries: u64,
-    /// Null, like `decimals`, if it is not known.
+    /// The asset's symbol. This and `decimals` are null if they are unknown.
     symbol: Option<String>,
     decimals: Option<u8>,
 }
@@ -458,6 +466,7 @@ async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) 
     let id = id_of(account)?;
     let (holdings, height) = chain.holdings(&id).await?;
     let labels = Labels::of(chain, holdings.iter().map(|holding| holding.asset)).await;
+
     let balance = |&wmall_ledger::Holding {
                        asset,
                        balance,
@@ -479,6 +488,7 @@ async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) 
         height,
         holdings: holdings.iter().map(balance).collect(),
     };
+
     context.format.print(&proven, |proven| {
         let row = |b: &Balance| {
             vec![

@@ -39,13 +39,15 @@ pub(crate) struct Draft {
     action: Option<Value>,
     #[serde(with = "Decimal")]
     max_fee: u64,
-    /// Latest block time at which it can execute, in milliseconds since the Unix epoch.
+    /// Latest block time at which the transaction can execute, in milliseconds since the Unix
+    /// epoch.
     valid_until_ms: u64,
-    /// Number of signatures that it needs.
+    /// Number of signatures that the transaction needs.
     needed: u8,
     signed_by: Vec<Hex>,
 }
 
+/// Parses the address of a shared account, or the word `foundation`.
 pub(super) fn parse_shared(text: &str) -> Result<AccountId, String> {
     if text == "foundation" {
         Ok(wmall::foundation())
@@ -63,6 +65,7 @@ pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Outcome {
     {
         return Ok(());
     }
+
     Err(Failure::usage(format!(
         "{} is a different kind of file, so it was not overwritten",
         out.display()
@@ -81,7 +84,7 @@ pub(crate) fn read_draft(chain: &ChainClient, file: &Path) -> Outcome<Transactio
     })
 }
 
-/// Says who adds a draft's missing signatures, and how.
+/// Returns a hint on who must add a draft's missing signatures, and with which command.
 pub(crate) fn how_to_sign(unsigned: &Unsigned) -> &'static str {
     match shielded::Act::of(&unsigned.body) {
         Some(shielded::Act::Move(action)) if action.auditor.is_some() => {
@@ -110,6 +113,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
             .map(|signed| Hex(signed.key))
             .collect(),
     };
+
     let fee_asset = chain
         .parameters()
         .await
@@ -121,6 +125,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
             .to_string(),
         Err(_) => format!("{} units", shown.max_fee),
     };
+
     context.format.print(&shown, |shown| {
         // A summary may leave fields out.
         let action = shown
@@ -146,6 +151,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Ou
             .chain(signers)
             .map(|(name, text)| format!("  {name:<10}{text}\n"))
             .collect();
+
         let count = shown.signed_by.len();
         let next = if count < shown.needed.into() {
             how_to_sign(unsigned)
@@ -172,6 +178,7 @@ pub(super) async fn sign(
         .check_draft(draft, SigningAs::Party)
         .await?
         .sign(key)?;
+
     show(context, chain, &signed).await?;
     replace(file, &encode(&signed))
 }

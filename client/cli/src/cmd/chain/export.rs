@@ -51,6 +51,7 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Outc
     create_directory(dir)?;
     write(&dir.join(name(height)), &encode(&block))?;
     write(&dir.join(EPOCHS), &encode(&epochs))?;
+
     line(&format!(
         "{}: verify it with `wmall chain verify --height {height} --from {}`",
         dir.join(name(height)).display(),
@@ -58,7 +59,8 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Outc
     ))
 }
 
-/// Loads the genesis in `directory`, or else that of the client's configuration.
+/// Loads the genesis from `directory`, or by default from the directory in the client's
+/// configuration.
 pub(crate) fn load_genesis(
     context: &Context,
     directory: Option<&Path>,
@@ -71,6 +73,7 @@ pub(crate) fn load_genesis(
         Some(directory) => directory.into(),
         None => context.client_config()?.chain.ok_or_else(none)?.genesis,
     };
+
     GenesisFiles::new(&directory)
         .load()
         .map_err(|e| Failure::local("cannot load the genesis", &e))
@@ -99,6 +102,7 @@ fn client(
             (LightClient::new(&genesis).map_err(bad)?, 0)
         }
     };
+
     for end in epochs
         .iter()
         .filter(|end| (from..until.0).contains(&end.checkpoint.epoch.0))
@@ -118,6 +122,7 @@ pub(crate) fn verify(
 ) -> Outcome {
     let found: FinalBlock = decode(&read(&from.join(name(height)))?).map_err(bad)?;
     let epochs: Vec<CertifiedCheckpoint> = decode(&read(&from.join(EPOCHS))?).map_err(bad)?;
+
     let client = client(context, trust, &epochs, found.checkpoint.checkpoint.epoch)?;
     found.check(&client, &Zip215).map_err(bad)?;
     let header = &found.block.header;
@@ -127,6 +132,7 @@ pub(crate) fn verify(
             header.sequence
         )));
     }
+
     let receipts = &found.block.receipts;
     let code = match tx {
         Some(id) => {
@@ -139,9 +145,11 @@ pub(crate) fn verify(
         }
         None => None,
     };
+
     if let Some(file) = save {
         write(file, &encode(&(client.chain().0, &found.checkpoint)))?;
     }
+
     let verified = VerifiedBlock {
         height,
         hash: header.hash().into(),
@@ -176,6 +184,7 @@ pub(crate) async fn audit(
         ),
         None => None,
     };
+
     let to = match to {
         Some(to) => to,
         None => {
@@ -194,6 +203,7 @@ pub(crate) async fn audit(
             "there are no blocks from {from} to {to}"
         )));
     }
+
     let shown = Shown::new(
         "blocks",
         (to - from).saturating_add(1),
@@ -203,6 +213,7 @@ pub(crate) async fn audit(
     let audited = chain
         .audit(from..=to, trusted.as_ref(), &shown.callback())
         .await?;
+
     match chain.broken_invariant().await {
         Ok(None) => context.confirm("a validator reports that the invariants of all modules hold"),
         Ok(Some(broken)) => {
@@ -214,6 +225,7 @@ pub(crate) async fn audit(
         }
         Err(why) => eprintln!("warning: the modules' invariants were not checked: {why}"),
     }
+
     context.format.print(&audited, |sum| {
         format!(
             "{} blocks with {} transactions, all verified",

@@ -133,17 +133,20 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
                     checkpoint: Hex(checkpoint),
                 })
             };
+
             let inherited = successor_of
                 .as_ref()
                 .map(|old| GenesisFiles::new(old).sections());
             let sections = match inherited.transpose().map_err(|e| failed(&e))? {
-                // A successor keeps the module parameters of its predecessor, and a channel stays one.
+                // A successor inherits its predecessor's module parameters, so only the channel's
+                // name, if any, is copied.
                 Some(old) => channel_name(&old)
                     .map(channels::sections)
                     .unwrap_or_default(),
                 None => sections(channel.as_ref().map(wmall_proto::NodeName::as_str)),
             };
             let predecessor = successor_of.zip(snapshots).map(succeed).transpose()?;
+
             let council = match threshold {
                 Some(threshold) => CouncilEntry {
                     threshold,
@@ -160,6 +163,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
             } else {
                 ArchiveEntry::None
             };
+
             let chain = ChainFile {
                 version: protocol.genesis_version(),
                 predecessor,
@@ -169,6 +173,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
             GenesisFiles::new(&dir)
                 .create_with(&chain, &sections)
                 .map_err(|e| failed(&e))?;
+
             line(&format!(
                 "{}/chain.toml: created; each member now adds its validator with `chain genesis add`",
                 dir.display()
@@ -186,6 +191,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
             let old = old.map_err(|e| failed(&e))?;
             let begins_behind = wmall_chain::check_succession(&genesis, &dir, old.as_ref());
             let begins_behind = begins_behind.map_err(|e| failed(&e))?.map(|block| block.0);
+
             let validators = genesis
                 .validators
                 .iter()
@@ -203,6 +209,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
                 begins_behind,
                 buckets,
             };
+
             context.format.print(&verified, |v| {
                 let buckets: String = v
                     .buckets
@@ -230,7 +237,8 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
     }
 }
 
-/// Returns the sections of a new chain, on which a key without funds or a permit cannot grow the state.
+/// Returns the genesis sections of a new chain. They make the chain restricted: a key without funds
+/// or a permit cannot grow the state.
 pub(super) fn sections(channel: Option<&str>) -> Sections {
     let mut sections = channel.map(channels::sections).unwrap_or_default();
     sections.insert(
@@ -249,6 +257,7 @@ fn asset(text: &str) -> Outcome<AssetEntry> {
         .and_then(|decimals| decimals.parse().ok())
         .ok_or_else(malformed)?;
     let name = parts.next().ok_or_else(malformed)?.to_string();
+
     Ok(AssetEntry {
         name,
         decimals,

@@ -51,18 +51,20 @@ pub(crate) struct Entry {
     time_ms: u64,
     id: Hex,
     code: u16,
-    /// Zeros if the token's role may not see the transaction whole.
+    /// The sender's account, or all zeros if the token's role may not see the whole transaction.
     sender: Hex,
     act: String,
     #[serde(skip)]
     description: Option<Description>,
-    /// Present if this transaction only repeated the reference of the one with this id, and moved no amount.
+    /// Id of the earlier transaction that used the same reference. If present, this transaction
+    /// moved no funds.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeats: Option<Hex>,
     /// Data of the record, if the transaction stores one.
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<Bytes>,
-    /// Present if the caller sees only that the transaction has paid one of its contracts.
+    /// The payment to one of the caller's contracts. Present if the caller may see only that part
+    /// of the transaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     contract_payment: Option<ContractPayment>,
 }
@@ -118,12 +120,14 @@ impl Entry {
         let unsigned = transaction
             .as_ref()
             .map(|transaction| &transaction.unsigned);
+
         let receipt = entry
             .receipt
             .as_ref()
             .map(|receipt| decode::<Receipt>(&receipt.0))
             .transpose();
         let receipt = receipt.map_err(|e| Failure::local("cannot decode a receipt", &e))?;
+
         Ok(Self {
             height: entry.place.height,
             time_ms: entry.time_ms,
@@ -159,6 +163,7 @@ impl Entry {
             (0, Some(first)) => format!("{summary}: {}", no_payment(first)),
             (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
         };
+
         vec![
             self.height.to_string(),
             time(self.time_ms),
@@ -181,6 +186,7 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
     if args.follow {
         return follow(context, chain, subject, from).await;
     }
+
     let mut all = Vec::new();
     let mut next = from;
     let mut more = true;
@@ -193,6 +199,7 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
             all.push(Entry::new(entry)?);
         }
     }
+
     let shown = all
         .iter()
         .filter(|_| matches!(context.format, Format::Table));
@@ -203,6 +210,7 @@ pub(crate) async fn history(context: &Context, chain: &ChainClient, args: Histor
     context.format.print(&all, |_| {
         table(&["block", "time", "transaction", "sender", "act"], rows)
     })?;
+
     if more {
         eprintln!(
             "there may be more transactions; continue with --first {}, or raise --limit",
@@ -231,6 +239,7 @@ async fn follow(
             format => format.print(&entry, |_| String::new())?,
         }
     }
+
     let last = following.resume_at().height;
     Err(
         Failure::check("cut_off", "the validator closed the connection").hint(format!(
@@ -248,7 +257,8 @@ pub(crate) struct Statement {
     changes: Vec<BalanceChange>,
     /// The balance before the first change, in units, as a decimal string.
     opening_text: String,
-    /// What the account holds and owes of the asset in the modules now. It is one validator's report.
+    /// The account's current positions in this asset, as one validator reports them: amounts held
+    /// or owed in the modules.
     positions: Vec<wmall_chain_runtime::OpenPosition>,
     /// Whether the account may have more positions than are listed.
     has_more_positions: bool,
@@ -326,7 +336,7 @@ pub(crate) async fn statement(
     let mut open = match chain.positions(&account).await {
         // A validator of an older release reports no positions.
         Err(wmall_client::ChainError::NotFound(_)) => Default::default(),
-        // The proven part of the statement does not depend on them.
+        // Only warn: the proven part of the statement does not depend on the positions.
         Err(why) => {
             eprintln!("warning: cannot list the open positions: {why}");
             let mut unknown = wmall_chain_runtime::OpenPositions::default();

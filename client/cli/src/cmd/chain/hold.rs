@@ -111,6 +111,7 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
                 holds,
             })?,
         };
+
         page.retain(|hold| {
             account.is_none_or(|account| [hold.payer, hold.payee].contains(&account))
         });
@@ -129,6 +130,7 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
                 time(hold.until_ms),
             ]
         })?;
+
         match next {
             Some(next) if next > from => from = next,
             _ => return listing.end(),
@@ -177,6 +179,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
                 } => terms.units,
                 amount => amount.of(chain, &AssetOf::Id(terms.asset)).await?.1,
             };
+
             if units > terms.units {
                 let held = Labels::of(chain, [terms.asset])
                     .await
@@ -187,6 +190,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
                 )
                 .hint("leave out the amount to capture all of it"));
             }
+
             execute(context, chain, Act::Capture { hold, units }.body(), &args).await
         }
         HoldCommand::Void {

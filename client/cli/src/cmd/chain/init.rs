@@ -58,6 +58,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
         council,
         protocol,
     } = args;
+
     if validators.len() < MIN_VALIDATORS {
         return Err(Failure::usage(format!(
             "{} validators were given, but a chain needs at least {MIN_VALIDATORS}",
@@ -67,6 +68,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
     validators
         .iter()
         .try_for_each(|validator| store_name(channel, &validator.name).map(drop))?;
+
     let names: BTreeSet<_> = validators.iter().map(|v| &v.name).collect();
     let addresses: BTreeSet<_> = validators.iter().map(|v| &v.address).collect();
     if names.len().min(addresses.len()) < validators.len() {
@@ -74,6 +76,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
             "two validators have the same name or address",
         ));
     }
+
     let config = context.client_config()?;
     let store = context.connect().await?;
     let files = GenesisFiles::new(&dir.join("genesis"));
@@ -81,6 +84,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
         found(&dir, &validators, council, channel, protocol)?;
     }
     let genesis = files.load().map_err(failed)?;
+
     let is_named = |v: &MetadataAddress| {
         let address = v.address.to_string();
         validator_dir(&dir, &v.name).exists()
@@ -104,6 +108,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
         return Err(Failure::usage(reason)
             .hint("pass the same validators as before, or use another directory"));
     }
+
     let scopes = make_buckets(&store, &genesis.id()).await?;
     for validator in &validators {
         let folder = validator_dir(&dir, &validator.name);
@@ -113,6 +118,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option
         .await?;
     }
     store.close().await;
+
     let folder = dir.display();
     line(&format!(
         "{folder}/nodes/NAME     key, identity and configuration of each validator: copy to its machine, \
@@ -151,11 +157,13 @@ fn found(
                  validator name",
         ));
     }
+
     let whole = dir.join("genesis");
     let staged = dir.join("genesis.new");
     if staged.exists() {
         std::fs::remove_dir_all(&staged).map_err(failed)?;
     }
+
     let files = GenesisFiles::new(&staged);
     let archive = ArchiveEntry::Store(ArchiveRuleEntry::default());
     let council = CouncilEntry::by_majority(council_keys(dir, council)?);
@@ -166,6 +174,7 @@ fn found(
     files
         .create_with(&chain, &super::genesis::sections(channel))
         .map_err(failed)?;
+
     validators
         .iter()
         .try_for_each(|validator| write(dir, &files, validator))?;
@@ -179,11 +188,13 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Outcome<Vec<Hex>> {
     if !named.is_empty() {
         return Ok(named);
     }
+
     create_directory(dir)?;
     let path = dir.join("council.key");
     if path.exists() {
         return Ok(vec![Hex(load(&path)?.public())]);
     }
+
     let key = KeyFile::generate().map_err(failed)?;
     key.save(&path).map_err(failed)?;
     Ok(vec![Hex(key.public())])
@@ -227,6 +238,7 @@ pub(crate) async fn equip(
     if !GenesisFiles::new(&copy).exists() {
         genesis.copy_to(&copy).map_err(failed)?;
     }
+
     let chain = Some(ChainConfig {
         validators: vec![rpc_address(address).into()],
         genesis: "genesis".into(),
@@ -237,10 +249,12 @@ pub(crate) async fn equip(
         ..ClientConfig::new("identity".into(), own.metadata.clone())
     };
     join::write_config(&folder.join("client.toml"), config.to_text())?;
+
     enrol(store, folder, &store_name(channel, name)?, scopes).await
 }
 
-/// Returns a validator's name in the store. A member's validators of two chains must not share their scopes.
+/// Returns a validator's user name in the store. For a channel, the name is prefixed with the
+/// channel's name, so that a member's validators on different chains do not share scopes.
 pub(crate) fn store_name(channel: Option<&str>, name: &NodeName) -> Outcome<NodeName> {
     channel.map_or(Ok(name.clone()), |channel| {
         NodeName::new(format!("{channel}-{name}")).map_err(Failure::usage)
@@ -253,6 +267,7 @@ async fn enrol(store: &Client, folder: &Path, name: &NodeName, scopes: &[Scope])
     if Identity::exists(&identity) {
         return Ok(());
     }
+
     let role = Role::Validator;
     let name_of_token = Some(name.clone());
     let token = store

@@ -106,12 +106,14 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
             let key = KeyFile::unseal(&file, &passphrase)
                 .or_else(|_| KeyFile::unseal(&file, &format!("\u{feff}{passphrase}")));
             let key = key.map_err(sealed)?;
+
             key.save(&out)
                 .map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.confirm(format!("created {}", out.display()));
             key
         }
     };
+
     let shown = Shown {
         key: Hex(key.public()),
         account: key.account().into(),
@@ -149,6 +151,7 @@ impl PassphraseArgs {
                         )
                     })
                 };
+
                 let first = ask("Passphrase: ")?;
                 if is_new && ask("Repeat the passphrase: ")? != first {
                     return Err(Failure::usage("the passphrases do not match"));
@@ -156,6 +159,7 @@ impl PassphraseArgs {
                 first
             }
         };
+
         if found.is_empty() {
             Err(Failure::usage("the passphrase must not be empty"))
         } else {

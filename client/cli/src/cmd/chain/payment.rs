@@ -54,6 +54,7 @@ pub(crate) async fn transfer(
 ) -> Outcome {
     let (asset, units) = args.amount.of(chain, &args.asset).await?;
     let to = args.to.checked(chain).await?;
+
     let plain = match args.after {
         Some(after) => {
             let at_ms = wmall_runtime::clock::now_ms() + after.as_millis() as u64;
@@ -75,11 +76,14 @@ pub(crate) async fn transfer(
         units,
         note: args.note.note(),
     };
+
     pay(context, chain, &act, Some(plain.body()), &args.execute).await
 }
 
-/// Sends `act`, unless its reference has been used. Without a note it sends `plain` if there is one, which also
-/// works under protocol 1.
+/// Sends the payment `act`, unless its reference has already been used.
+///
+/// `plain` is the same payment without a note. If given, it is sent instead when the note is empty,
+/// because it also works under protocol 1.
 pub(crate) async fn pay(
     context: &Context,
     chain: &ChainClient,
@@ -97,12 +101,14 @@ pub(crate) async fn pay(
         if first.content == act.content() {
             return transaction::repeated(context, chain, &first).await;
         }
+
         let why = format!(
             "the reference {:?} was used for a different payment; nothing was sent",
             note.reference
         );
         return Err(Failure::of_result(REFERENCE_USED, why));
     }
+
     let body = plain
         .filter(|_| note == Note::default())
         .unwrap_or_else(|| act.body());
@@ -116,7 +122,8 @@ pub(crate) async fn pay(
         })
 }
 
-/// Prints the transaction that used a sender's reference, or a merchant's for an award, reversal or redemption.
+/// Prints the transaction that used `reference`: a payment by `sender` or, if `sender` is a
+/// merchant, an award, reversal or redemption.
 pub(crate) async fn look_up(
     context: &Context,
     chain: &ChainClient,
@@ -136,6 +143,7 @@ pub(crate) async fn look_up(
         Err(wmall_client::ChainError::NotFound(_)) => Ok(None),
         _ => chain.till_entry(&sender, reference).await,
     };
+
     let (id, height) = match chain.reference(&sender, reference).await? {
         Some(first) => (first.transaction, first.height),
         None => of_till()
@@ -154,11 +162,13 @@ pub(crate) async fn cancel(
     args: &ExecuteArgs,
 ) -> Outcome {
     use wmall_chain_runtime::assets::Act::{self, Cancel, Schedule};
+
     let sent = chain.transaction_status(id).await?.transaction;
     let due_ms = match sent.and_then(|sent| Act::of(&sent.unsigned.body)) {
         Some(Schedule { at_ms, .. }) => Some(at_ms),
         Some(_) => None,
-        // The state knows a transfer whose transaction is in a predecessor, or no longer indexed.
+        // The transaction may be on a predecessor chain or no longer indexed, so look for the
+        // transfer among the account's positions.
         None => super::positions::closing_actions(chain, args)
             .await
             .into_iter()

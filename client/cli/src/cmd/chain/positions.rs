@@ -1,10 +1,12 @@
-//! `wmall chain positions` and `wmall chain close`: what an account holds and owes in the modules.
+//! `wmall chain positions` and `wmall chain close`. A position is an amount that an account holds
+//! or owes in a module, apart from its balances.
 
 use wmall_chain_runtime::{ClosingAction, OpenPosition, OpenPositions, description};
 
 use super::prelude::*;
 
-/// Identifies a closing action. A validator supplies the action, so the id is a hash that is too long to forge.
+/// Returns the id of a closing action. The id is a 128-bit hash of the action, so the validator
+/// that supplies the action cannot substitute another under the same id.
 fn id_of_action(action: &ClosingAction) -> String {
     let hash = blake3::hash(&wmall_ledger::encode(&action.body()));
     hash.to_hex()[..32].into()

@@ -1,4 +1,5 @@
-//! What the commands of the business domains share: accounts, amounts, transactions and decisions.
+//! Imports shared by the commands of the business domains: accounts, amounts, transactions and
+//! decisions.
 
 pub(crate) use crate::cmd::chain::account::{
     AccountOf, Recipient, SignArgs, id_of, load, parse_account,

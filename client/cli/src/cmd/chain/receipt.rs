@@ -13,7 +13,7 @@ use super::amount::Labels;
 use crate::cmd::prelude::*;
 use crate::format::Format;
 
-/// The number of the module `members`.
+/// Number of the first module of the points protocol, `members`.
 const FIRST_POINTS_MODULE: u16 = 8;
 
 #[derive(Serialize, JsonSchema)]
@@ -47,10 +47,12 @@ pub(crate) struct Done {
     /// The result of a contract's method.
     #[serde(skip_serializing_if = "Option::is_none")]
     output: Option<String>,
-    /// Present if this transaction only repeated the reference of the one with this id, and moved no amount.
+    /// Id of the earlier transaction that used the same reference. If present, this transaction
+    /// moved no funds.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeats: Option<Hex>,
-    /// Present if an earlier transaction, which is the one shown, had used the reference, and the amount was not paid again.
+    /// Present if the reference had already been used. The earlier transaction is shown, and
+    /// nothing was paid again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     repeated: bool,
 }
@@ -149,6 +151,7 @@ pub(crate) async fn print(
             .and_then(Value::as_object_mut)
             .and_then(|record| record.remove("data"));
     }
+
     let placed = |event| match event {
         LedgerEvent::Hold {
             hold,
@@ -177,6 +180,7 @@ pub(crate) async fn print(
         repeats: first_use(receipt).map(Into::into),
         repeated,
     };
+
     let assets = receipt
         .ledger_events()
         .filter(|_| matches!(context.format, Format::Table));
@@ -189,6 +193,7 @@ pub(crate) async fn print(
         _ => None,
     }));
     let of_debts = debts.iter().map(|(asset, _)| *asset);
+
     let action = body
         .filter(|_| matches!(context.format, Format::Table))
         .map(|body| description(body, Some(receipt)));
@@ -197,12 +202,15 @@ pub(crate) async fn print(
     });
     let assets = assets.filter_map(|event| event.asset()).chain(of_debts);
     let (action, labels) = tokio::join!(action, Labels::of(chain, Vec::from_iter(assets)));
+
     context.format.print(&done, |done| {
         let of_sender = unsigned
             .map(|unsigned| ("sender", unsigned.sender.address()))
             .into_iter()
             .chain(action.clone().map(|action| ("action", action)));
-        // The events of the points protocol restate the action and the ledger's events, except for a debt.
+
+        // Hide the events of the points protocol: they restate the action and the ledger's events.
+        // Debts are the exception, and get their own lines.
         let is_shown = |event: &&Event| {
             event.module == 0 || event.module < FIRST_POINTS_MODULE && done.repeats.is_none()
         };
@@ -223,6 +231,7 @@ pub(crate) async fn print(
         let proposal = proposed_in(receipt).map(|id| ("proposal", id.to_string()));
         let order = mall::Event::order_in(receipt)
             .map(|(id, state)| ("order", format!("{id}, {state:?}").to_lowercase()));
+
         let lines = of_sender
             .chain(events)
             .chain(proposal)
@@ -234,6 +243,7 @@ pub(crate) async fn print(
             format!("{all}\n  {name:<10}{text}")
         })
     })?;
+
     let Some(reason) = done.reason else {
         return Ok(());
     };

@@ -66,7 +66,8 @@ pub(crate) enum RecoveryCommand {
     },
 }
 
-/// Saves the new key before the change is sent. A second run continues with that file.
+/// Replaces an account's key. The new key is saved to `out` before the transaction is sent, so a
+/// second run can resume with that file.
 pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) -> Outcome {
     let chain = context.chain()?;
     let old = args.key()?;
@@ -74,12 +75,14 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
         .keys_of(&old.account())
         .await?
         .unwrap_or(vec![old.public()]);
+
     let new = if out.exists() {
         load(out)?
     } else {
         old.successor()
             .map_err(|error| Failure::local("cannot generate a key", &error))?
     };
+
     if new.account() != old.account()
         || new
             .lineage()
@@ -91,6 +94,7 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
                 .hint("choose a new file for -O"),
         );
     }
+
     if keys == [new.public()] {
         context.confirm(format!("{} is already the account's key", out.display()));
         return Ok(());
@@ -100,6 +104,7 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
             "rotate with the current key; an account with several keys uses the action `keys` of an SDK",
         ));
     }
+
     if !out.exists() {
         new.save(out)
             .map_err(|error| Failure::local("cannot write the key file", &error))?;
@@ -108,6 +113,7 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
         "the new key is in {}; back it up, and keep the old one until the change is final",
         out.display()
     ));
+
     if !chain
         .protection(&old.account())
         .await?
@@ -119,6 +125,7 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
             "warning: this removes your guardians; name them again with `wmall chain recovery guardians`"
         );
     }
+
     execute(context, &chain, chain.rotation(&new), args).await
 }
 
@@ -142,6 +149,7 @@ fn describe(
             accounts.len()
         )
     };
+
     let named = accounts
         .iter()
         .map(|guardian| ("guardian", guardian.address()));
@@ -161,6 +169,7 @@ fn describe(
             format!("{} by {by}; it applies {due}", show_key(&request.key)),
         )
     });
+
     fields([("rule", rule)].into_iter().chain(named).chain(asked))
 }
 
@@ -233,5 +242,6 @@ pub(super) async fn run(
             )
         }
     };
+
     execute(context, chain, act.body(), &args).await
 }

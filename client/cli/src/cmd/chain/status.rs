@@ -44,6 +44,7 @@ fn describe_state(status: &StatusView) -> String {
             |why| format!("waiting for the archive: {why}"),
         );
     };
+
     let left = step
         .seconds_left
         .map_or_else(String::new, |seconds| format!(", {seconds} s left"));
@@ -66,6 +67,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             .ok_or_else(|| Failure::usage("the `[chain]` section lists no validators"))?;
         return Err(last.map_or_else(Failure::from, |_| Failure::usage("no validator responds")));
     }
+
     let most = |value: fn(&StatusView) -> u64| {
         answers
             .iter()
@@ -73,6 +75,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             .max()
             .unwrap_or(0)
     };
+
     // If any validator has found a gap in the archive, use its persisted height: the others may not have
     // scanned the archive yet.
     let with_gap = answers.iter().filter(|s| {
@@ -118,6 +121,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             })
             .collect(),
     };
+
     context.format.print(&status, |status| {
         let row = |v: &ValidatorStatus| match &v.status {
             Some(s) => vec![
@@ -134,6 +138,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
             }
             None => vec![v.address.clone(), "-".into(), "does not respond".into()],
         };
+
         let head = format!(
             "block {}, final up to {}, archived up to {}; epoch {}, view {}, protocol {}\n\n",
             status.height,
@@ -159,6 +164,7 @@ pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
         let gap = if problems.is_empty() { "" } else { "\n" };
         head + &table(columns, status.validators.iter().map(row)) + gap + &problems
     })?;
+
     status
         .halted
         .map_or(Ok(()), |why| Err(Failure::halted(&why)))

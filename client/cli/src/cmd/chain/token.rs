@@ -53,6 +53,7 @@ pub(super) fn create(context: &Context, args: TokenArgs) -> Outcome {
             ));
         }
     };
+
     let token = Token::add_with_role(&file, &name, role)
         .map_err(|e| Failure::local("cannot add the token", &e))?;
     context.confirm(format!(

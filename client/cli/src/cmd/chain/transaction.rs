@@ -31,6 +31,7 @@ pub(crate) enum Until {
     Final,
 }
 
+/// The block and stage of a transaction that is shown without its receipt.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Ordered {
     id: Hex,
@@ -132,6 +133,7 @@ pub(crate) async fn check(
     if args.is_draft() || args.send.skip_simulation {
         return Ok(None);
     }
+
     match chain
         .planner(&args.key()?)
         .sponsor(args.sponsor()?.as_ref())
@@ -139,7 +141,8 @@ pub(crate) async fn check(
         .await
     {
         Err(rejected @ PlanError::Rejected(_)) => Err(with_amounts(chain, rejected).await),
-        // Sending retries, and reports why no validator accepts the transaction.
+        // Ignore other errors: the send that follows retries, and reports why no validator accepts
+        // the transaction.
         planned => Ok(planned.ok()),
     }
 }
@@ -169,6 +172,7 @@ pub(crate) async fn execute_proven(
             .await?;
         return draft::sign(context, chain, draft, &key, file).await;
     }
+
     let sponsor = args.sponsor()?;
     let planner = chain.planner(&key).sponsor(sponsor.as_ref());
     let executed = match check(chain, action.clone(), args).await? {
@@ -179,6 +183,7 @@ pub(crate) async fn execute_proven(
                 .await?
         }
     };
+
     let unsigned = planner.unsigned(action.body);
     acknowledged(
         context,
@@ -208,6 +213,7 @@ pub(crate) async fn submit(
     {
         return Err(with_amounts(chain, rejected).await);
     }
+
     let sent = chain.send_draft(transaction, stage(args)).await?;
     acknowledged(context, chain, id, &transaction.unsigned, &sent, args).await
 }
@@ -257,7 +263,9 @@ pub(crate) async fn repeated(
     print_first_use(context, chain, first.transaction.into(), first.height, true).await
 }
 
-/// Prints the receipt of a transaction that the state names. A successor chain has no receipts of its predecessor.
+/// Prints the receipt of the transaction that first used a reference. A successor chain does not
+/// have its predecessor's receipts, so for an inherited transaction only the id and height are
+/// printed.
 pub(crate) async fn print_first_use(
     context: &Context,
     chain: &ChainClient,
@@ -278,6 +286,7 @@ pub(crate) async fn print_first_use(
             format!("{id} succeeded in block {height} of this chain or a predecessor")
         });
     }
+
     let (proof, transaction) = chain.receipt_in_block(id, height).await?;
     receipt::print(
         context,
@@ -302,6 +311,7 @@ pub(crate) async fn show(
         .transaction
         .as_ref()
         .map(|transaction| &transaction.unsigned);
+
     if let Some(file) = save {
         let is_stored = status
             .receipt
@@ -318,6 +328,7 @@ pub(crate) async fn show(
             .hint("`wmall chain history --topic TOPIC` lists the records of a topic")
         };
         let data = record.ok_or_else(none)?.data;
+
         if file == Path::new("-") {
             let mut out = std::io::stdout();
             return out
@@ -325,6 +336,7 @@ pub(crate) async fn show(
                 .and_then(|()| out.flush())
                 .map_err(|e| Failure::stdout(&e));
         }
+
         if file.is_file()
             && (file
                 .metadata()
@@ -337,14 +349,17 @@ pub(crate) async fn show(
             );
             return Err(Failure::usage(why).hint("choose another file for -O"));
         }
+
         replace(file, &data)?;
         context.confirm(format!("saved {}", file.display()));
     }
+
     match (&status.receipt, status.height) {
         (Some(proof), _) => return receipt::print(context, chain, proof, unsigned, false).await,
         (None, Some(height)) => return print_ordered(context, id, height),
         (None, None) => {}
     }
+
     let unreachable = status.unreachable.iter().map(ToString::to_string).collect();
     let state = status.state;
     let reason = status.reason;
@@ -357,13 +372,15 @@ pub(crate) async fn show(
         unreachable,
     };
     context.format.print(&shown, describe)?;
+
     let (code, why) = match state {
         TransactionState::Dropped => ("dropped", "was dropped"),
         TransactionState::Expired => ("expired", "has expired"),
         TransactionState::Unknown => ("not_found", "is unknown"),
         _ => return Ok(()),
     };
-    // These states cannot be proven, so the hint points to `chain statement`, whose result is.
+    // These states cannot be proven, so the hint points to `chain statement`, which gives a proven
+    // result.
     let hint = "pay again only after the transaction's expiry time, and only if `wmall chain statement` does not \
          show the payment";
     Err(Failure::check(code, format!("transaction {id} {why}")).hint(hint))
@@ -375,6 +392,7 @@ fn describe(shown: &Unexecuted) -> String {
             format!("; {verb} {}", time(ms.saturating_add(999)))
         })
     };
+
     let state = match shown.state {
         TransactionState::Dropped => {
             format!(
@@ -400,6 +418,7 @@ fn describe(shown: &Unexecuted) -> String {
             until("it can execute until")
         ),
     };
+
     match shown.unreachable.is_empty() || shown.state == TransactionState::Pending {
         true => format!("{} {state}", shown.id),
         false => format!(

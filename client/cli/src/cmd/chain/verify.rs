@@ -62,6 +62,7 @@ fn add_lines(path: &str, value: &Value, out: &mut String) {
         "fee_payer",
         "arbiter",
     ];
+
     let child = |name: &dyn std::fmt::Display| {
         if path.is_empty() {
             name.to_string()
@@ -73,6 +74,7 @@ fn add_lines(path: &str, value: &Value, out: &mut String) {
         .rsplit('.')
         .next()
         .is_some_and(|name| ACCOUNTS.contains(&name));
+
     match value {
         Value::Object(fields) => fields
             .iter()
@@ -114,6 +116,7 @@ fn describe(
         time(*time_ms),
         kind.map_or("", String::as_str)
     );
+
     subject
         .into_iter()
         .chain([value])
@@ -127,6 +130,7 @@ fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Outcome
     let read = std::fs::File::open(file)
         .and_then(|file| file.take(MAX_PROOF_FILE).read_to_end(&mut bytes));
     read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
+
     let claims = verify_proof_file(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
     let text = Vec::from_iter(claims.iter().map(describe)).join("\n")
         + "\nall claims are proven; amounts are in base units";

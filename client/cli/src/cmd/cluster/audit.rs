@@ -45,11 +45,13 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
     if let Some(AuditCommand::Verify { file }) = &args.command {
         return verify(file);
     }
+
     let first = args.first.max(1);
     let store = context.connect().await?;
     if args.follow {
         return follow(context, &store, first).await;
     }
+
     let mut lines = Vec::new();
     let mut next = first.saturating_sub(1).max(1);
     let mut more = true;
@@ -60,16 +62,19 @@ pub(crate) async fn audit(context: &Context, args: &AuditArgs) -> Result<(), Fai
         lines.extend(page);
     }
     store.close().await;
+
     check(&lines)?;
     lines.retain(|l| l.number >= first);
     if lines.len() > args.limit as usize {
         lines.truncate(args.limit as usize);
         more = true;
     }
+
     if more {
         let next = lines.last().map_or(first, |l| l.number + 1);
         eprintln!("there are more entries; continue with --first {next}, or raise --limit");
     }
+
     context.format.print(&lines, |all| {
         table(
             &["no", "time", "who", "refused", "what"],
@@ -88,12 +93,14 @@ async fn follow(context: &Context, store: &Client, first: u64) -> Result<(), Fai
         next += page.len() as u64;
         let lines: Vec<AuditRecord> = last.take().into_iter().chain(page).collect();
         check(&lines)?;
+
         for line in lines.iter().filter(|line| line.number > shown) {
             match context.format {
                 Format::Table => crate::output::line(&audit_row(line).join("  "))?,
                 format => format.print(line, |_| String::new())?,
             }
         }
+
         last = lines.into_iter().next_back();
         shown = last.as_ref().map_or(shown, |line| shown.max(line.number));
         if !more {
@@ -121,6 +128,7 @@ fn verify(file: &Path) -> Result<(), Failure> {
     let text = wmall_runtime::text::read(file).map_err(|e| failed(&e))?;
     let lines: Result<Vec<AuditRecord>, _> = text.lines().map(serde_json::from_str).collect();
     let lines = lines.map_err(|e| failed(&e))?;
+
     check(&lines)?;
     match (lines.first(), lines.last()) {
         (Some(first), Some(last)) => crate::output::line(&format!(
@@ -140,6 +148,7 @@ fn check(lines: &[AuditRecord]) -> Result<(), Failure> {
         pair[1].number == pair[0].number + 1 && pair[1].before == pair[0].hash()
     };
     let begins = |line: &AuditRecord| line.number != 1 || line.before == [0; 32];
+
     let broken = lines
         .windows(2)
         .find(|pair| !follows(pair))

@@ -16,7 +16,8 @@ use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::{bytes, date, ratio, table};
 
-/// Number of disks in a table. JSON has all of them.
+/// Maximum number of disks that a table shows, starting with the fullest. JSON output lists all
+/// disks.
 const FULLEST_DISKS: usize = 12;
 
 #[derive(Debug, Subcommand)]
@@ -188,6 +189,7 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
     let Some(forecast) = forecast else {
         return "not enough data for a forecast yet: usage is sampled once an hour; assume a rate with --grow".into();
     };
+
     let per_day = |n: i64| {
         let sign = if n < 0 { "-" } else { "" };
         format!("{sign}{}", bytes(n.unsigned_abs()))
@@ -208,6 +210,7 @@ fn describe_forecast(forecast: Option<&Forecast>, now_ms: u64) -> String {
             forecast.span_ms as f64 / 86_400_000.0
         ),
     };
+
     format!(
         "growth  {} of disk space per day{basis}\n\n{}",
         per_day(forecast.growth_per_day),
@@ -237,6 +240,7 @@ fn describe(report: &CapacityReport) -> String {
             "above 0.95: all writes are rejected; delete data, or add disks or nodes"
         }
     };
+
     let loss = |what: &str, loss: &Option<Loss>| {
         loss.as_ref().map_or_else(String::new, |l| {
             format!("\n  without {what:<6} {} ({})", ratio(l.ratio_ppm), l.name)
@@ -246,6 +250,7 @@ fn describe(report: &CapacityReport) -> String {
         .fullest_disk
         .as_ref()
         .map_or_else(String::new, |disk| format!(" ({disk})"));
+
     format!(
         "completeness ratio  {} ({})  {meaning}\n\u{20} overall        {}: {} needed, {} usable given the \
          zones, {} raw\n\u{20} disks hold     {}\n\u{20} fullest disk   {}{fullest}\n\u{20} not compacted  \

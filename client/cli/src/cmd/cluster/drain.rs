@@ -32,6 +32,7 @@ pub(crate) async fn drain(
     let store = context.connect().await?;
     let view = store.drain_view(place.clone()).await?;
     let operation = Operation::Drain(place.clone());
+
     // If a drain is already in progress, attach to its job instead of starting another.
     let under_way = view.job.filter(|_| !args.consent.dry_run);
     empty(
@@ -57,6 +58,7 @@ pub(crate) async fn replace(
         "{}; {new} takes over as many slots as it can",
         text(&view, true)
     );
+
     let operation = Operation::Replace {
         old: old.clone(),
         new,
@@ -87,6 +89,7 @@ async fn empty(
             .await
             .map(|_| ());
     }
+
     let number = match under_way {
         Some(number) => Some(number),
         None => {
@@ -94,9 +97,11 @@ async fn empty(
             store.operate(operation).await?
         }
     };
+
     if let (Some(limit), Some(number)) = (args.wait, number) {
         job::wait_for_job(context, store, number, limit).await?;
     }
+
     let view = store.drain_view(place).await?;
     context.format.print(&view, |view| text(view, false))
 }
@@ -120,6 +125,7 @@ fn text(view: &DrainView, dry_run: bool) -> String {
     if view.slots == 0 && view.leaving == 0 {
         return format!("{what} is empty: it stores no data that the cluster needs");
     }
+
     let size = bytes(*size);
     match (dry_run, stuck) {
         (true, 0) => {

@@ -34,6 +34,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
     let store = context.connect().await?;
     let limit = args.limit as usize;
     let map = store.topology();
+
     let Some(first) = args.first else {
         let Latest {
             lines,
@@ -44,6 +45,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
             show(context, &store.topology(), &lines)?;
             return follow(context, &store, next).await;
         }
+
         store.close().await;
         list(context, &map, &lines)?;
         if earlier {
@@ -53,9 +55,11 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
         }
         return Ok(());
     };
+
     if args.follow {
         return follow(context, &store, first).await;
     }
+
     let mut lines = Vec::new();
     let mut next = first;
     let mut more = true;
@@ -66,6 +70,7 @@ pub(crate) async fn events(context: &Context, args: &EventsArgs) -> Result<(), F
         lines.extend(page);
     }
     store.close().await;
+
     more |= lines.len() > limit;
     lines.truncate(limit);
     list(context, &map, &lines)?;
@@ -85,7 +90,7 @@ pub(crate) struct Latest {
     next: u64,
 }
 
-/// Reads the whole event log, and returns at most `most` of its latest events.
+/// Reads the whole event log, and returns its last `limit` events.
 pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, ClientError> {
     let mut latest = Latest {
         lines: Vec::new(),
@@ -96,6 +101,7 @@ pub(crate) async fn latest(store: &Client, most: usize) -> Result<Latest, Client
         let (page, more) = store.events(latest.next, PAGE).await?;
         latest.next = page.last().map_or(latest.next, |e| e.number + 1);
         latest.lines.extend(page);
+
         let surplus = latest.lines.len().saturating_sub(most);
         latest.earlier |= surplus > 0;
         latest.lines.drain(..surplus);

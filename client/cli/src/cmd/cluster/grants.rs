@@ -33,12 +33,14 @@ pub(super) async fn run(context: &Context, setting: Option<Switch>) -> Result<()
     if let Some(setting) = setting {
         store.enforce_grants(setting == Switch::On).await?;
     }
+
     let mut grants = store.enforcement().await?;
     while grants == Enforcement::Indexing && setting.is_some() && started.elapsed() < INDEX_WAIT {
         tokio::time::sleep(Duration::from_millis(100)).await;
         grants = store.enforcement().await?;
     }
     store.close().await;
+
     context.format.print(&GrantStatus { grants }, |status| {
         match status.grants {
             Enforcement::On => {

@@ -88,12 +88,14 @@ impl ChainGrowth {
         let Some(rule) = chain.genesis().archive else {
             return Ok(None);
         };
+
         let name = long_bucket(&chain.genesis().id()).map_err(Failure::usage)?;
         let height = chain.block(None).await?.height;
         let from = Sequence(height.saturating_sub(SEGMENTS.saturating_mul(rule.blocks)));
         let after = ArchiveName::before(Kind::Segment, from).map_err(Failure::usage)?;
         let prefix = Kind::Segment.prefix().to_string();
         let (entries, _) = store.list(name.clone(), prefix, Some(after), PAGE).await?;
+
         let size = |entry: &wmall_proto::file::ObjectEntry| {
             let name: ArchiveName = entry.name.as_str().parse().ok()?;
             (name.file == entry.record.file).then_some((name, entry.record.size))
@@ -106,6 +108,8 @@ impl ChainGrowth {
             .filter_map(size)
             .filter(known)
             .collect();
+
+        // Measure the longest run of contiguous segments.
         let segments = (0..all.len())
             .map(|at| run(&all[at..]))
             .max_by_key(Vec::len)
@@ -113,6 +117,7 @@ impl ChainGrowth {
         let Some(((last, _), (first, _))) = segments.first().zip(segments.last()) else {
             return Ok(None);
         };
+
         let first = first.first.0;
         let last = last.last.0;
         let times = [
@@ -125,6 +130,7 @@ impl ChainGrowth {
             let span = u128::from(times[1].saturating_sub(times[0]).max(1));
             (u128::from(bytes) * DAY / span) as u64
         };
+
         let pool = store.bucket(name).await?.pool;
         let scheme = store
             .current_topology()
@@ -135,6 +141,7 @@ impl ChainGrowth {
         let bytes_per_day = day(total);
         let stored_per_day =
             scheme.map_or(bytes_per_day, |scheme| scheme.stored_bytes(bytes_per_day));
+
         let alone = [
             CapacityLevel::WARNING_PPM,
             CapacityLevel::DANGER_PPM,
@@ -161,6 +168,7 @@ impl ChainGrowth {
             };
             vec![ratio(crossing.ratio_ppm), at]
         });
+
         format!(
             "\n\nthe chain  {} per day on disk: {} per day of blocks averaging {}, measured over the last \
              {} blocks\n\n{}",
@@ -201,6 +209,7 @@ mod tests {
         };
         let day = DAY as u64;
         let at = |ratio, per_day| ChainCrossing::of(ratio, &capacity, per_day, 7).at_ms;
+
         assert_eq!(at(850_000, 10_000), Some(7 + 10 * day));
         assert_eq!(at(700_000, 10_000), None, "reached");
         assert_eq!(

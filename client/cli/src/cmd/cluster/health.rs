@@ -60,6 +60,7 @@ pub(crate) async fn run(
             &[chain_health(&answers?), of_chain, of_mailbox].concat(),
         );
     }
+
     let store = context.connect().await?;
     let mute = match command {
         None => None,
@@ -74,6 +75,7 @@ pub(crate) async fn run(
         store.close().await;
         return Ok(());
     }
+
     let survey = survey(&store).await?;
     let (answers, of_chain, of_mailbox) = tokio::join!(
         validator_statuses(context),
@@ -82,10 +84,11 @@ pub(crate) async fn run(
     );
     let findings = all_findings(&store, &survey, &answers?, [of_chain, of_mailbox].concat());
     store.close().await;
+
     report(context, &survey, &findings)
 }
 
-/// Returns the findings of the store and the validators, with `others`.
+/// Returns the findings about the store and the validators, together with the findings in `others`.
 pub(super) fn all_findings(
     store: &Client,
     survey: &Survey,
@@ -152,7 +155,8 @@ pub(crate) async fn store_network(
     })
 }
 
-/// Returns the links between the validators. [`validator_statuses`] reports a broken configuration.
+/// Returns the links between the validators. A broken configuration yields no links;
+/// [`validator_statuses`] reports the error.
 pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
     let Ok(chain) = context.chain() else {
         return NetworkStatus::default();
@@ -160,7 +164,8 @@ pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
     chain.links().await.status()
 }
 
-/// Explains why allowing deletion could lose blocks of a chain that is archived in this store, if it could.
+/// Returns the reason why allowing deletion could lose blocks of a chain that is archived in this
+/// store, or `None` if deletion is safe.
 pub(crate) async fn archive_at_risk(
     store: &Client,
     answers: &[(Address, Result<StatusView, ChainError>)],

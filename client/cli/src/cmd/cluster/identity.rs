@@ -148,6 +148,7 @@ pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<()
             let store = context.connect().await?;
             let tokens = store.tokens().await?;
             store.close().await;
+
             context.format.print(&tokens, |all| {
                 table(
                     &["id", "role", "name", "scopes", "expires", "by", "used"],
@@ -169,6 +170,7 @@ pub(crate) async fn token(context: &Context, command: TokenCommand) -> Result<()
                 Failure::check("not_found", format!("there is no token {id}"))
                     .hint("`wmall node token ls`")
             })?;
+
             store.drop_token(found).await?;
             store.close().await;
             Ok(())
@@ -191,11 +193,13 @@ async fn create(
         )
         .hint("omit --wait-for-layout"));
     }
+
     let store = context.connect().await?;
     let token = store
         .create_token(role, name.clone(), scopes.clone(), ttl, wait_for_layout)
         .await?;
     store.close().await;
+
     let ttl_ms = ttl.as_millis() as u64;
     let new = NewToken {
         id: token.id(),
@@ -245,6 +249,7 @@ pub(crate) async fn revoke(
     let store = context.connect().await?;
     let revoked = store.revoke(name, role).await?;
     store.close().await;
+
     context
         .format
         .print(&revoked, |revoked| format!("revoked: {revoked}"))?;
@@ -266,6 +271,7 @@ pub(crate) async fn user(context: &Context, command: UserCommand) -> Result<(), 
             let store = context.connect().await?;
             let users = store.users().await?;
             store.close().await;
+
             context.format.print(&users, |all| {
                 table(
                     &["user", "scopes"],

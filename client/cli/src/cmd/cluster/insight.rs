@@ -13,7 +13,8 @@ use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES, LIFECYCLE, WIDE_AREA};
 use crate::exit::Failure;
 use crate::output::{printable, table};
 
-/// Returns `None` if the cluster runs a release without this report.
+/// Fetches a report from the leader. Returns `None` if the cluster runs a release without this
+/// report.
 pub(super) async fn report<T: DeserializeOwned>(
     store: &Client,
     query: InsightQuery,
@@ -36,6 +37,7 @@ async fn only_if<T: Default>(
     })
 }
 
+/// Fetches the cluster's status, and the additional reports that its feature level supports.
 pub(super) async fn survey(store: &Client) -> Result<Survey, Failure> {
     let status = store.status().await?;
     let level = status.feature_level;

@@ -84,7 +84,8 @@ pub(crate) async fn run(context: &Context, command: JobCommand) -> Result<(), Fa
     context.format.print(&job, describe)
 }
 
-/// Adds the reason why a job is stalled, if the leader can be asked.
+/// Returns a job's progress. If the leader responds, this includes the reason why a stalled job is
+/// not advancing.
 pub(crate) async fn explained(store: &Client, view: JobView) -> JobProgress {
     JobProgress::of(view, &survey(store).await.unwrap_or_default())
 }
@@ -116,6 +117,7 @@ pub(crate) async fn wait_for_job(
             }
             JobState::Running | JobState::Paused => {}
         }
+
         if begun.elapsed() >= limit {
             let reason = format!(
                 "timed out waiting for job {number}: {}",
@@ -124,6 +126,7 @@ pub(crate) async fn wait_for_job(
             return Err(Failure::goes_on(reason)
                 .hint(format!("keep waiting with `wmall job watch {number}`")));
         }
+
         if told.elapsed() >= PROGRESS_INTERVAL && !context.quiet {
             told = Instant::now();
             eprintln!("job {number}: {}", progress_and_state(store, view).await);
@@ -143,6 +146,7 @@ fn progress(view: &JobView) -> String {
     } else {
         "slots"
     };
+
     format!(
         "{}.{}%, {left} of {} {unit} left{eta}",
         permille / 10,

@@ -68,6 +68,7 @@ fn read_secret() -> Result<String, Failure> {
         input.read_to_end(&mut bytes)
     };
     read.map_err(|why| Failure::local("reading the secret", &why))?;
+
     let text = wmall_proto::text::decode(&bytes)
         .ok_or_else(|| Failure::usage("the secret is not text").hint("save it as UTF-8"))?;
     Ok(wmall_proto::text::trim(&text).into())
@@ -123,6 +124,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Fa
                 imported_as: imported.remove(&key.id),
                 key,
             }));
+
             let row = |ShownKey { key, imported_as }: &ShownKey| {
                 let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
                 let scopes = if scopes.is_empty() {
@@ -152,6 +154,7 @@ pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Fa
             context.confirm(format!("removed access key {id}"));
         }
     }
+
     store.close().await;
     Ok(())
 }
@@ -175,6 +178,7 @@ pub(crate) fn share(args: &ShareArgs) -> Result<(), Failure> {
     if !(Duration::from_secs(1)..=MAX_PRESIGNED).contains(&args.ttl) {
         return Err(Failure::usage("--ttl must be between 1 second and 7 days"));
     }
+
     let hint = "set AWS_ENDPOINT_URL to the gateway's URL, and export the two lines that `wmall key create` prints";
     let variable = |name| {
         std::env::var(name)
@@ -189,6 +193,7 @@ pub(crate) fn share(args: &ShareArgs) -> Result<(), Failure> {
         key: variable("AWS_ACCESS_KEY_ID")?,
         secret: variable("AWS_SECRET_ACCESS_KEY")?,
     };
+
     let host = ["http://", "https://"]
         .iter()
         .find_map(|scheme| signer.endpoint.strip_prefix(scheme));
@@ -199,6 +204,7 @@ pub(crate) fn share(args: &ShareArgs) -> Result<(), Failure> {
             "AWS_ENDPOINT_URL must be a URL without a path, such as https://s3.example.org",
         ));
     }
+
     line(&signer.presign(
         &format!("{bucket}/{name}"),
         ::time::OffsetDateTime::now_utc(),

@@ -60,6 +60,7 @@ pub(crate) async fn run(context: &Context, command: LayoutCommand) -> Result<(),
         }
         LayoutCommand::Revert => Some(LayoutChange::Revert),
     };
+
     if let Some(change) = change {
         store.operate(Operation::Layout(change)).await?;
     }
@@ -84,6 +85,7 @@ fn describe(view: &LayoutView) -> String {
             format!("{before} -> {after}")
         }
     };
+
     let disk = |d: &LayoutDisk| {
         vec![
             format!("{}/{}", d.node, d.name),
@@ -111,6 +113,7 @@ fn describe(view: &LayoutView) -> String {
         "why unused",
     ];
     let disks = table(&columns, view.disks.iter().map(disk));
+
     let zone = |(zone, comes, goes): &(wmall_proto::ZoneName, u64, u64)| {
         vec![zone.to_string(), bytes(*comes), bytes(*goes)]
     };
@@ -118,6 +121,7 @@ fn describe(view: &LayoutView) -> String {
         &["zone", "incoming", "outgoing"],
         view.zones.iter().map(zone),
     );
+
     let head = match view.version {
         None if view.slots == 0 => "nothing is staged, and nothing would move".to_string(),
         None => {
@@ -140,6 +144,7 @@ fn describe(view: &LayoutView) -> String {
             "\n{n} slots could not be placed in a suitable zone: this draft would be rejected"
         ),
     };
+
     let waits = |d: &&LayoutDisk| d.waiting_zone.is_some() || d.waiting_weight.is_some();
     let mut nodes: Vec<&str> = view
         .disks
@@ -155,5 +160,6 @@ fn describe(view: &LayoutView) -> String {
             nodes.join(", ")
         ),
     };
+
     format!("{head}{stuck}{waiting}\n\n{disks}\n\n{zones}")
 }

@@ -178,6 +178,7 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
                     return Err(Failure::refused(harm).hint(hint));
                 }
             }
+
             store.allow_deletion(force).await?;
             context.confirm("deletion is allowed; lifecycle rules, jobs and mirrors resume");
             store.close().await;
@@ -208,6 +209,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             };
             let summary = verify_snapshot(&file).map_err(failed)?;
             context.format.print(&summary, describe)?;
+
             match summary.audit.troubles.len() {
                 0 => Ok(()),
                 n => Err(Failure::check(
@@ -228,6 +230,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                 _ => Failure::local(format!("cannot restore {}", file.display()), &e),
             };
             let (summary, life) = restore(&config, &file, life).await.map_err(failed)?;
+
             context.format.print(&Restored { summary, life: life.to_string() }, |Restored { summary, life }| {
                 let others = format!("on the other members: wmall meta snapshot restore {} --life {life}\n", file.display());
                 format!(
@@ -245,6 +248,7 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
             let store = context.connect().await?;
             let all = store.list_snapshots().await?;
             store.close().await;
+
             context.format.print(&all, |all| {
                 let row = |s: &wmall_proto::rpc::SnapshotInfo| {
                     let kind = if s.backup { "backup" } else { "raft" };
@@ -274,6 +278,7 @@ async fn save(
 ) -> Result<(), Failure> {
     let failed = |e| Failure::local(format!("cannot write {}", file.display()), &e);
     let store = context.connect().await?;
+
     let scratch = ScratchFolder::beside(file).map_err(failed)?;
     let out = OutFile::create(file).map_err(failed)?;
     let staged = out.staged(&scratch);
@@ -283,6 +288,7 @@ async fn save(
         None => store.save_snapshot(&mut writer).await?,
     };
     store.close().await;
+
     let bad = |e| Failure::local("the downloaded snapshot is invalid", &e);
     let summary = verify_snapshot(&staged).map_err(bad)?;
     out.publish_staged(&scratch).map_err(failed)?;
@@ -306,6 +312,7 @@ async fn rebuild(
             Failure::usage("the result would overwrite the backup").hint("choose another file")
         );
     }
+
     let config = context.client_config()?;
     let failed = |e| Failure::local("cannot rebuild the metadata", &e);
     let rebuilding = wmall_metadata_node::rebuild_onto(
@@ -318,6 +325,7 @@ async fn rebuild(
     );
     let rebuilt = rebuilding.await;
     let rebuilt = rebuilt.map_err(failed)?;
+
     if !context.quiet {
         eprintln!(
             "wrote the snapshot {} and the list of its files {}; run `wmall meta snapshot restore {}` on \
@@ -327,6 +335,7 @@ async fn rebuild(
             file.display()
         );
     }
+
     context.format.print(&rebuilt, |r| {
         let names = |names: &[wmall_proto::NodeName]| {
             let names: Vec<&str> = names.iter().map(wmall_proto::NodeName::as_str).collect();
@@ -334,6 +343,7 @@ async fn rebuild(
         };
         let others = r.other_maps.iter().map(|m| format!("{} (version {})", m.node, m.version));
         let others: Vec<String> = others.collect();
+
         let rows = [
             ("map", format!("version {}, from {}", r.map_version, names(&r.map_of))),
             ("other maps", if others.is_empty() { "-".into() } else { others.join(", ") }),
@@ -363,6 +373,7 @@ async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure
         MemberCommand::Ls => {
             let members = store.status().await?.members;
             store.close().await;
+
             return context.format.print(&members, |all| {
                 let row = |m: &wmall_proto::status::MemberStatus| {
                     let role = if m.leader { "leader" } else { "follower" };
@@ -399,6 +410,7 @@ async fn member(context: &Context, command: MemberCommand) -> Result<(), Failure
         }
         MemberCommand::Rm { id } => store.remove_member(id).await?,
     }
+
     store.close().await;
     Ok(())
 }

@@ -70,11 +70,13 @@ pub(crate) async fn set(
         // work without a metadata leader.
         let _ = tokio::time::timeout(LEADER_LIMIT, store.current_topology()).await;
     }
+
     let validators = if is_in_map(&store, &name) {
         None
     } else {
         Some(Validators::ask(context, &name).await?)
     };
+
     for (key, value) in &settings {
         let key = if key == "log" { "log.filter" } else { key };
         match &validators {
@@ -86,6 +88,7 @@ pub(crate) async fn set(
             None => store.change_setting(&name, key, value).await?,
         }
     }
+
     store.close().await;
     Ok(())
 }
@@ -99,10 +102,12 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
         is_in_map(&store, name) || gateways.iter().any(|gateway| gateway.name == *name)
     };
     let (nodes, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_of_store);
+
     let view = store.stop_view(nodes).await;
     store.close().await;
     let view = view?;
     check_quorum_without(context, &others).await?;
+
     context.format.print(&view, |view| {
         let now = grades(&view.now);
         let without = grades(&view.without);
@@ -118,6 +123,7 @@ pub(crate) async fn ok_to_stop(context: &Context, names: Vec<NodeName>) -> Resul
         };
         format!("chunks now:       {now}\nduring the stop:  {without}{chain}{verdict}")
     })?;
+
     let hint = "wait until repairs have finished (`wmall status`), or stop fewer nodes at a time";
     view.harm()
         .map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
@@ -128,16 +134,19 @@ async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(
     let Some(first) = names.first() else {
         return Ok(());
     };
+
     let validators = Validators::ask(context, first).await?;
     names
         .iter()
         .try_for_each(|name| validators.address_of(name).map(drop))?;
+
     let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
     if let Some(harm) = validators.client.links().await.harm_of_stop(&names) {
         return Err(Failure::refused(harm).hint(
             "repair these links first; a validator that has just started needs a few seconds",
         ));
     }
+
     let hint = "wait until the other validators are active (`wmall chain status`), or stop fewer at a time";
     harm_of_stop(&validators.answers, &names)
         .map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))

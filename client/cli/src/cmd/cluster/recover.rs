@@ -42,19 +42,23 @@ pub(crate) async fn recover(context: &Context, args: &RecoverArgs) -> Result<(),
         return Err(Failure::usage(why)
             .hint("to recover from a snapshot file instead, use `wmall meta snapshot restore`"));
     }
+
     let path = context.role_config()?;
     let survivor = Survivor::open(&node_config::metadata_node(path)?).await?;
     survivor.may_recover()?;
+
     let what = losses(survivor.standing());
     if args.dry_run {
         return context.format.print(survivor.standing(), |_| what);
     }
+
     consent::explicit(
         args.yes,
         &what,
         "add --yes to proceed, or --dry-run to review what would be lost",
     )
     .await?;
+
     let recovered = survivor.recover().await?;
     context.format.print(&recovered, |r| {
         format!("{}\n\n{}", describe(&r.snapshot), steps(path, r))
@@ -83,6 +87,7 @@ fn losses(standing: &Standing) -> String {
         ),
         false => String::new(),
     };
+
     format!(
         "{member} would become the only metadata node, and would keep its whole log.\nmember      {id} \
          {member}\nlast entry  {last}, of term {last_term}\n{}\nmembers     {}\nAny entries after {last} \
@@ -123,6 +128,7 @@ fn steps(config: &Path, recovered: &Recovered) -> String {
     let next = members.iter().map(|m| m.id).max().unwrap_or(0) + 1;
     let config = config.display();
     let kept = kept.display();
+
     format!(
         "{member} is now the only member. Its old data directory is kept at {kept}\n1. In {config}, remove \
          `join` and list only this node in `members`. Starting ignores these settings from now on, but a \

@@ -1,4 +1,5 @@
-//! `wmall meta review` and `allow-access`: show what a restore has set back, and end the hold on access.
+//! `wmall meta review` lists the settings that a metadata restore has reverted to the backup.
+//! `wmall meta allow-access` also lets the gateways serve again.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -39,6 +40,7 @@ pub(crate) struct Reviewed {
     state: String,
 }
 
+/// Collects the settings that an operator must check after a restore.
 struct Review<'a> {
     store: &'a Client,
     level: u32,
@@ -73,6 +75,7 @@ impl Review<'_> {
                 );
             }
         }
+
         if self.level >= GRANTS && self.store.enforcement().await? == Enforcement::Off {
             self.add(
                 "read grants",
@@ -113,6 +116,7 @@ impl Review<'_> {
         for right in sharing.rights {
             self.add("right", name, right);
         }
+
         if self
             .store
             .document(name.clone(), Document::Cors)
@@ -159,6 +163,7 @@ impl Review<'_> {
                 self.add("uploads", name, state);
             }
         }
+
         if bucket.trash > 0 {
             self.add(
                 "removed",
@@ -191,6 +196,7 @@ impl Review<'_> {
             );
             self.add("removed file", file, state);
         }
+
         for job in self.store.jobs().await?.into_iter().map(|view| view.job) {
             if !job.state.has_ended() {
                 self.add(
@@ -205,6 +211,7 @@ impl Review<'_> {
                 );
             }
         }
+
         for mirror in self.store.upkeep().await?.mirrors {
             self.add("mirror", mirror.bucket, mirror.name);
         }
@@ -212,6 +219,8 @@ impl Review<'_> {
     }
 }
 
+/// Prints the settings to review. Unless `dry_run` is set, then lifts the hold on access through
+/// gateways.
 pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(), Failure> {
     let store = context.connect().await?;
     let level = store.status().await?.feature_level;
@@ -236,6 +245,7 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
                 .map(|one| vec![one.kind.into(), one.name.clone(), one.state.clone()]),
         )
     })?;
+
     if dry_run {
         context.confirm(
             "correct these with `wmall node revoke`, `user set`, `key rm`, `bucket set`, `bucket rights`, \
@@ -246,6 +256,7 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
         store.allow_access().await?;
         context.confirm("the gateways now accept these access keys, and serve the public buckets");
     }
+
     store.close().await;
     Ok(())
 }

@@ -88,6 +88,7 @@ impl ScenarioArgs {
             return Ok(outcome);
         }
 
+        // The metadata nodes run an older release, which can only plan to add and remove nodes.
         let whole = store
             .plan_capacity(as_node_plan(scenario).ok_or_else(needs_upgrade)?)
             .await?;

@@ -28,15 +28,17 @@ pub(crate) struct ShownStatus {
     gateways: Vec<GatewayTraffic>,
     /// The store's findings, each cause before its consequences. `wmall health` adds those of the chain.
     findings: Vec<Diagnosed>,
-    /// The way back to full redundancy.
+    /// Progress towards full redundancy.
     recovery: Recovery,
-    /// Up to 100 buckets that have chunks in danger, or worse. Empty except for an operator.
+    /// Up to 100 buckets that have chunks of grade `danger` or worse. Empty unless the caller is an
+    /// operator.
     endangered: Vec<Endangered>,
-    /// The unfinished jobs. Empty for a user.
+    /// The unfinished jobs. Empty if the caller is an ordinary user.
     active_jobs: Vec<JobProgress>,
     /// The mirrors that report to the cluster.
     mirrors: Vec<MirrorLag>,
-    /// The cluster's traffic in the last hour, oldest first. A new leader starts without it.
+    /// The cluster's traffic in the last hour, oldest first. This history restarts when the leader
+    /// changes.
     activity: Vec<Activity>,
 }
 
@@ -45,7 +47,8 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     let (survey, gateways) = tokio::join!(survey(&store), store.traffic());
     let survey = survey?;
 
-    // A script's status does not wait for validators.
+    // Only table output needs these, so scripts that ask for other formats do not wait for
+    // validators.
     let (changed, validators) = match context.format {
         Format::Table => (
             changed_settings(&store, &survey.status).await,
@@ -92,7 +95,7 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
 
 type Validators = [(Address, Result<StatusView, ChainError>)];
 
-/// Says why the configured chain produces no blocks, if it does not.
+/// Returns the reason why the configured chain is halted, or `None` if no halt is detected.
 fn chain_halt(statuses: &Validators) -> Option<String> {
     if !statuses.is_empty() && statuses.iter().all(|(_, status)| status.is_err()) {
         return Some("The chain may be halted: no validator responds".into());
@@ -140,6 +143,7 @@ async fn changed_settings(store: &Client, status: &ClusterStatus) -> String {
     if changed.is_empty() {
         return String::new();
     }
+
     let rows = store
         .reports(|name| changed.contains(&name))
         .await
@@ -191,6 +195,7 @@ format!("traffic   {read}/s read, {written}/s written, {repaired}/s repaired, {s
             heard,
         ]
     });
+
     format!(
         "{traffic}chunks    {} stable, {} warning, {} danger, {} unavailable, {} lost\ndata      {} files, {} \
          objects, {} ({} at full redundancy), {} repair tickets\nrepair    {} slots moving, {} queued, {} \

@@ -44,6 +44,7 @@ impl Bundle {
         header.set_size(bytes.len() as u64);
         header.set_mode(0o600);
         header.set_mtime(wmall_runtime::clock::now_ms() / 1000);
+
         let added = self
             .tar
             .append_data(&mut header, format!("wmall-support/{name}"), bytes);
@@ -98,6 +99,7 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
         tar: tar::Builder::new(Vec::new()),
         missing: Vec::new(),
     };
+
     let (status, events, jobs, layout) = tokio::join!(
         store.status(),
         latest(&store, EVENTS),
@@ -109,6 +111,7 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
     bundle.answer("events.json", events.map(|latest| latest.lines))?;
     bundle.answer("jobs.json", jobs)?;
     bundle.answer("layout.json", layout)?;
+
     for (node, report) in store.reports(|_| true).await {
         bundle.report(
             &node,
@@ -116,6 +119,7 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
         )?;
     }
     store.close().await;
+
     if let Some(chain) = context.client_config()?.chain {
         let chain = ChainClient::new(&chain, context.chain_timeout())?;
         let (statuses, reports) = tokio::join!(chain.statuses(), chain.reports());
@@ -129,9 +133,11 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
             bundle.report(&named(&validator), parts)?;
         }
     }
+
     let missing = std::mem::take(&mut bundle.missing);
     let about = json!({ "client": env!("CARGO_PKG_VERSION"), "missing": missing });
     bundle.add("about.json", about.to_string().as_bytes())?;
+
     let failed = |e: std::io::Error| Failure::local(path.display(), &e);
     let bytes = bundle.tar.into_inner().map_err(failed)?;
     let written = OutFile::create(path).and_then(|mut out| {
@@ -139,6 +145,7 @@ pub(crate) async fn bundle(context: &Context, path: &Path) -> Result<(), Failure
         out.publish()
     });
     written.map_err(failed)?;
+
     missing.iter().for_each(|what| eprintln!("missing: {what}"));
     line(&path.display().to_string())
 }

@@ -33,12 +33,14 @@ pub(crate) async fn run(context: &Context) -> Result<(), Failure> {
         return Err(Failure::usage("`top` needs a terminal")
             .hint("`wmall status` prints the same information once"));
     }
+
     let store = context.connect().await?;
     let status = store.status().await?;
 
     let failed = |e: io::Error| Failure::local("cannot draw on this terminal", &e);
     terminal.write_str(ENTER_SCREEN).map_err(failed)?;
-    // Keys are read on another thread, since the leader may not respond.
+    // Keys are read on another thread, so that the user can quit even while the leader does not
+    // respond.
     let outcome = tokio::select! {
         biased;
         outcome = refresh(&terminal, &store, status) => outcome,
@@ -59,7 +61,8 @@ fn wait_for_quit() -> io::Result<()> {
     Ok(())
 }
 
-/// Redraws the screen until the terminal fails. A failed request leaves the last status there.
+/// Redraws the screen until writing to the terminal fails. If a request fails, the previous status
+/// stays on the screen.
 async fn refresh(terminal: &Term, store: &Client, mut status: ClusterStatus) -> io::Result<()> {
     let mut received = Instant::now();
     let mut failure = None;

@@ -234,6 +234,7 @@ pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), 
             let place = found.ok_or_else(missing)?;
             let grades = store.grades(GradesOf::Node(name)).await?;
             store.close().await;
+
             context.format.print(&Graded { place, grades }, |shown| {
                 let node = std::slice::from_ref(&shown.place);
                 format!(
@@ -259,6 +260,7 @@ async fn operate(
         Some((consent, what)) => consent::given(*consent, &store, &operation, what).await?,
         None => true,
     };
+
     if given {
         store.operate(operation).await?;
     } else if let Some((_, what)) = what {
@@ -269,6 +271,7 @@ async fn operate(
             )
         })?;
     }
+
     store.close().await;
     Ok(())
 }
@@ -282,6 +285,7 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
             let store = context.connect().await?;
             let mut status = store.status().await?;
             status.nodes.retain(|n| n.name == disk.node);
+
             let is_it = |d: &DiskStatus| {
                 disk.disk
                     .as_ref()
@@ -291,8 +295,10 @@ pub(crate) async fn disk(context: &Context, command: DiskCommand) -> Result<(), 
             let found = status.nodes.into_iter().find(|n| !n.disks.is_empty());
             let missing = || RpcError::not_found(format!("disk {disk}")).hint("`wmall disk ls`");
             let place = found.ok_or_else(missing)?;
+
             let grades = store.grades(GradesOf::Disk(place.disks[0].id)).await?;
             store.close().await;
+
             context.format.print(&Graded { place, grades }, |shown| {
                 format!(
                     "{}\n\n{}",
@@ -332,6 +338,7 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
         PgCommand::Ls { pool, all } => (pool, None, all),
         PgCommand::Show { pool, number } => (pool, Some(number), true),
     };
+
     let topology = store.current_topology().await?;
     let missing = || RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls`");
     let table_of = topology
@@ -345,6 +352,7 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
     if wanted.is_some_and(|n| n as usize >= table_of.rows.len()) {
         return Err(beyond().into());
     }
+
     let graded = match wanted {
         Some(number) => vec![(
             number,
@@ -353,6 +361,7 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
         None => (0..).zip(store.group_grades(pool).await?).collect(),
     };
     store.close().await;
+
     let group = |(number, grades): (u32, GradesView)| {
         let row = table_of.rows.get(number as usize)?.clone();
         (all || grades.now.worst() > Grade::Stable).then_some(Group {
@@ -363,6 +372,7 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
         })
     };
     let groups: Vec<Group> = graded.into_iter().filter_map(group).collect();
+
     context.format.print(&groups, |groups| {
         let place = |disk: &DiskId| {
             let info = topology.disks.get(disk);
@@ -381,6 +391,7 @@ pub(crate) async fn pg(context: &Context, command: PgCommand) -> Result<(), Fail
                 grades(&g.grades.without),
             ]
         };
+
         let columns = [
             "group",
             "row",

@@ -70,6 +70,7 @@ async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
     let Some(chain) = context.client_config()?.chain else {
         return Ok(Vec::new());
     };
+
     let statuses = ChainClient::new(&chain, context.chain_timeout())?
         .statuses()
         .await;
@@ -99,7 +100,8 @@ async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
     Ok(statuses.into_iter().map(process).collect())
 }
 
-/// Explains why validators that use this store cannot be checked, if there are any.
+/// Returns a warning if the store holds a chain's archive but no chain is configured, so that the
+/// validators cannot be checked.
 async fn unchecked_validators(
     context: &Context,
     store: &Client,
@@ -131,6 +133,7 @@ impl Releases {
             release: node.release.clone(),
         });
         let mut processes: Vec<Process> = members.chain(nodes).collect();
+
         // The feature level belongs to the store, so only its nodes determine it. Validators merely have to
         // support it.
         let levels = processes
@@ -139,6 +142,7 @@ impl Releases {
         let known_by_all = levels
             .collect::<Option<Vec<u32>>>()
             .and_then(|all| all.into_iter().min());
+
         processes.extend(validators);
         Self {
             feature_level: status.feature_level,
@@ -178,6 +182,7 @@ impl Releases {
             &["process", "", "release", "feature levels"],
             self.processes.iter().map(row),
         );
+
         let level = self.feature_level;
         let next = match self.known_by_all {
             None => "a process has not reported its release yet".into(),
@@ -235,6 +240,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
             is_needed: false,
         });
     }
+
     let mut needed = Vec::new();
     for node in status
         .nodes
@@ -253,6 +259,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
         problem,
         is_needed: true,
     });
+
     context.format.print(&checks, |checks| {
         let row = |check: &Check| {
             let verdict = match check {
@@ -270,6 +277,7 @@ async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
         };
         table(&["", "condition", "problem"], checks.iter().map(row))
     })?;
+
     match checks.iter().filter(|check| check.is_needed && check.problem.is_some()).count() {
         0 => Ok(()),
         count => Err(Failure::refused(format!(
@@ -295,10 +303,12 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
         .nodes
         .iter()
         .filter(|node| node.state != NodeState::Up);
+
     let chunks = &status.chunks;
     let incomplete = chunks.warning + chunks.danger + chunks.unavailable + chunks.lost;
     let repair = &status.repair;
     let moving = repair.moving + repair.waiting + repair.stuck;
+
     let backups: Vec<_> = status
         .members
         .iter()
@@ -308,11 +318,13 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
     let is_young = backups
         .iter()
         .any(|backup| backup.age_ms <= backup.every_ms && backup.failed.is_none());
+
     let releases = Releases::of(status, validators);
     let lagging = releases.validators_without(status.feature_level);
     let unfinished = releases
         .known_by_all
         .is_some_and(|known| known > status.feature_level);
+
     let check = |what, problem| Check {
         what,
         problem,
@@ -372,6 +384,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
             ));
         }
     };
+
     // The metadata nodes check their own releases and those of the data nodes. They do not track validators,
     // so check those here.
     let old = releases.validators_without(level);
@@ -387,6 +400,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
         .await?
         .iter()
         .for_each(|why| eprintln!("warning: {why}"));
+
     let unseen = match releases
         .processes
         .iter()
@@ -399,6 +413,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
         "the feature level will be raised to {level}, after which the cluster cannot be rolled back to an \
          earlier release. {unseen} cannot be checked from here; they should run the new release too"
     );
+
     let operation = Operation::RaiseFeatureLevel(level);
     if consent::given(consent, store, &operation, &what).await? {
         store.operate(operation).await?;
@@ -430,6 +445,7 @@ mod tests {
                 processes,
             }
         };
+
         let text = Releases {
             known_by_all: Some(2),
             ..known(&[Some(2)])
@@ -439,6 +455,7 @@ mod tests {
             text.contains("every process supports level 2") && text.contains("viewer"),
             "{text}"
         );
+
         let processes = vec![
             process(Some(2)),
             Process {
@@ -453,6 +470,7 @@ mod tests {
         }
         .describe();
         assert!(text.contains("level 2 needs an upgrade of p"), "{text}");
+
         assert!(
             known(&[None])
                 .describe()

@@ -172,6 +172,7 @@ fn describe(association: &Association) -> String {
             ("next", time(election.next_ms)),
         ]
     });
+
     let row = |Contender {
                    key,
                    candidate,
@@ -206,6 +207,7 @@ fn describe(association: &Association) -> String {
             show_key(key),
         ]
     };
+
     format!(
         "{}\n{}",
         fields(
@@ -284,6 +286,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
                 return Err(Failure::usage("this is the member's key, not a node's")
                     .hint("use the node's validator.key"));
             }
+
             let node = Node::sign(
                 &chain.genesis().id(),
                 &member,
@@ -292,6 +295,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             );
             check_replaceable::<Node>(&out)?;
             replace(&out, &encode(&node))?;
+
             context.confirm(format!(
                 "created {}; the member sends it with `gov stand` or `gov follow`",
                 out.display()
@@ -353,5 +357,6 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             execute,
         ),
     };
+
     execute(context, chain, act.body(), &args).await
 }

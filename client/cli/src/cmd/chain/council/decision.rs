@@ -60,7 +60,8 @@ enum ShownAct {
     },
 }
 
-/// Describes a decision of another module, with all its figures.
+/// Decodes a decision that belongs to a module other than `council`. Returns `None` if the
+/// transaction is not such a decision.
 fn of_module(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> Option<ShownAct> {
     let (name, action) =
         decode_act(body).filter(|_| has_decisions(body) && *sender == wmall_ledger::council())?;
@@ -89,6 +90,7 @@ pub(super) async fn show(
     {
         return Err(wmall_client::InvalidDraft::NoDecision.into());
     }
+
     let (examined, needs_proposal) = tokio::join!(examine(chain, decision), is_handed_over(chain));
     let (shown, change) = examined?;
     context.format.print(&shown, |shown| match needs_proposal {
@@ -99,7 +101,8 @@ pub(super) async fn show(
     })
 }
 
-/// Returns a decision, and in words what it changes in the chain's current state. Offline, the comparison is left out.
+/// Decodes a decision, and describes how it changes the chain's current state. If no validator
+/// responds, the comparison with the current state is omitted.
 pub(crate) async fn examine(
     chain: &ChainClient,
     decision: &Transaction,
@@ -109,6 +112,7 @@ pub(crate) async fn examine(
         || Failure::usage("this transaction is not a council decision that this release knows");
     let (council, seats, current) =
         tokio::join!(chain.council(), chain.validators(), chain.parameters());
+
     let Description {
         sentence, notes, ..
     } = description(&unsigned.body, None);
@@ -120,6 +124,7 @@ pub(crate) async fn examine(
             })
     };
     let summary = Labels::render(chain, lines).await;
+
     let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
     let (act, added, removed) = match Act::of(&unsigned.body) {
         None => same_seats(of_module(unsigned, summary.clone()).ok_or_else(foreign)?),
@@ -137,12 +142,14 @@ pub(crate) async fn examine(
                 now.as_ref()
                     .map_or_else(|| address(key.0).is_some(), |now| !now.contains(key))
             };
+
             let added = keys.iter().copied().map(Hex).filter(is_new).collect();
             let removed = now.map(|now| {
                 now.into_iter()
                     .filter(|key| !keys.contains(&key.0))
                     .collect()
             });
+
             (
                 ShownAct::Validators(
                     keys.into_iter()
@@ -171,6 +178,7 @@ pub(crate) async fn examine(
             same_seats(ShownAct::SpendFees { asset, to, units })
         }
     };
+
     let shown = Decision {
         id: unsigned.id().into(),
         valid_until_ms: unsigned.valid_until_ms,
@@ -201,6 +209,7 @@ impl Decision {
                 .find(|one| one.name == name)
                 .map_or("", |one| one.about)
         };
+
         match &self.act {
             ShownAct::Module { .. } | ShownAct::Permit { .. } | ShownAct::SpendFees { .. } => {
                 summary
@@ -234,6 +243,7 @@ impl Decision {
             }
             _ => change.into(),
         };
+
         let signed = self.signed_by.len();
         let needed = self.needed;
         let (expiry, next) = if self.valid_until_ms < wmall_runtime::clock::now_ms() {
@@ -243,6 +253,7 @@ impl Decision {
         } else {
             ("expires", "sign it with `chain council sign`")
         };
+
         format!(
             "decision {}\n{expiry} {}, lane {}\n\n{change}\n\n{}\n\n{signed} of {needed} signatures; {next}",
             self.id,
@@ -270,6 +281,7 @@ impl Decision {
             .iter()
             .flatten()
             .map(|key| vec![show_key(&key.0), "removed".into(), String::new()]);
+
         let offline = "\nno validator responds, so removals are not shown: every validator not listed is removed";
         table(&["validator", "change", "address"], kept.chain(removed))
             + if self.removed.is_none() { offline } else { "" }
@@ -295,6 +307,7 @@ impl Decision {
         let unsigned = members
             .filter(|key| !self.signed_by.contains(key))
             .map(|key| (key, "no"));
+
         table(
             &["council key", "signed"],
             signed

@@ -126,8 +126,9 @@ pub(crate) enum CouncilCommand {
     },
 }
 
-/// Number of nonce lanes for other drafts. Membership and upgrade drafts all use lane 0: each depends on the complete
-/// validator set, so executing one must invalidate the others.
+/// Number of nonce lanes for drafts other than membership changes and upgrades. Those two kinds
+/// share lane 0: each such draft depends on the complete validator set, so executing one must
+/// invalidate the others.
 const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
 
 pub(crate) async fn run(
@@ -154,12 +155,15 @@ pub(crate) async fn run(
                     show_key(&unknown.0)
                 )));
             }
+
             keys.retain(|key| !remove.iter().any(|removed| removed.0 == *key));
             keys.extend(joining.iter().map(|ready| ready.key));
-            // While another change is pending, the simulation does not get as far as this check.
+            // Validate the set here, because the simulation stops before this check while another
+            // change is pending.
             ValidatorSet::new(Epoch(0), keys.clone()).map_err(|why| {
                 invalid_draft(format!("this set of validators is invalid: {why}"))
             })?;
+
             let body = Act::Membership { keys, joining }.body();
             let decision = draft(chain, body, 0).await?;
             check_membership(chain, &decision.unsigned.body, force).await?;
@@ -173,6 +177,7 @@ pub(crate) async fn run(
                 }
                 return context.format.print(&next, AllParameters::table);
             };
+
             let lane = lane.map_or_else(|| next_lane(context, chain), Ok)?;
             let decision = draft(chain, act.body(), lane).await?;
             if matches!(act, Act::Parameters(_)) {
@@ -181,6 +186,7 @@ pub(crate) async fn run(
                      overrides the other",
                 );
             }
+
             save_draft(context, chain, &decision, &out).await
         }
         CouncilCommand::Upgrade { out } => {
@@ -221,11 +227,13 @@ pub(crate) async fn run(
             } else {
                 SigningAs::Council
             };
+
             let signed = chain
                 .planner(&key)
                 .check_draft(read_decision(&file)?, role)
                 .await?
                 .sign(&key)?;
+
             show(context, chain, &signed).await?;
             replace(&file, &encode(&signed))
         }
@@ -255,6 +263,7 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Outcome {
     if signed >= needed {
         return Ok(());
     }
+
     let (what, hint) = match transaction.unsigned.sender == wmall_ledger::council() {
         true => (
             "decision",
@@ -275,6 +284,7 @@ pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Out
     let Some(Act::Parameters(next)) = Act::of(body) else {
         return Ok(());
     };
+
     let before = parameter_rows(&chain.parameters().await?);
     let after = parameter_rows(&(&next).into());
     for (old, new) in before.iter().zip(&after).filter(|(old, new)| old != new) {
@@ -283,6 +293,7 @@ pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Out
             old[0], old[1], new[1]
         );
     }
+
     eprintln!(
         "it sets all parameters from the next epoch on, and replaces any change that is still waiting for that epoch"
     );
@@ -294,6 +305,7 @@ pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bo
     let Some(Act::Membership { keys, .. }) = Act::of(body) else {
         return Ok(());
     };
+
     match harm_of_membership(
         &chain.statuses().await,
         &chain.validators().await?.seats,
@@ -308,6 +320,7 @@ pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bo
         }
         None => {}
     }
+
     Ok(())
 }
 
@@ -320,6 +333,7 @@ pub(crate) async fn ready(
 ) -> Outcome {
     let epoch = Epoch(chain.validators().await?.epoch);
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
+
     check_replaceable::<Ready>(out)?;
     replace(
         out,
@@ -330,6 +344,7 @@ pub(crate) async fn ready(
             signer,
         )),
     )?;
+
     line(&format!(
         "{}: give this file to the council, which adds the validator with `chain council seats --add`",
         out.display()
@@ -343,6 +358,7 @@ fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
         .ok()
         .and_then(|text| text.trim().parse().ok());
     let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0]) % PARAMETER_LANES + 1;
+
     // The directory of the configuration may be read-only.
     let _ = std::fs::write(&file, format!("{lane}\n"));
     Ok(lane)
@@ -383,6 +399,7 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
         }
         checked => drop(checked?),
     }
+
     Ok(decision)
 }
 

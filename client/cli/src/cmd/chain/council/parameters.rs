@@ -15,6 +15,7 @@ fn change(parameters: &mut ParametersView, text: &String) -> Outcome<(String, u6
              list the names"
         ))
     };
+
     let (name, number) = text.split_once('=').ok_or_else(malformed)?;
     let name = name.trim();
     let number = number.trim();
@@ -22,11 +23,13 @@ fn change(parameters: &mut ParametersView, text: &String) -> Outcome<(String, u6
         "max_batch_bytes" => wmall_runtime::human::parse_bytes(number).map_err(Failure::usage)?,
         _ => number.parse().map_err(|_| malformed())?,
     };
+
     if name == "checkpoint_interval" {
         return Err(Failure::usage(
             "checkpoint_interval is fixed by the genesis",
         ));
     }
+
     *parameters = (&wmall_ledger::Parameters::from(&*parameters)
         .with(name, number)
         .ok_or_else(malformed)?)
@@ -72,6 +75,7 @@ impl AllParameters {
             chain: chain.parameters().await?,
             modules: chain.module_parameters().await.unwrap_or_default(),
         };
+
         let mut of_chain = Vec::new();
         let mut of_modules = Vec::new();
         for text in changes {
@@ -85,11 +89,15 @@ impl AllParameters {
                 of_chain.push(change(&mut all.chain, text)?);
                 continue;
             };
+
             ModuleParameter::check(Modules.parameters(), NEWEST_PROTOCOL, &known.name, value)
                 .map_err(Failure::usage)?;
             known.next = Some(value);
             of_modules.push((known.name.clone(), value));
         }
+
+        // From protocol 4 on, the chain's own parameters can be set by name, which leaves the
+        // others unchanged.
         let status = wmall_chain_api::ChainApiClient::status(&chain.any().await?).await;
         let takes_names = status
             .ok()
@@ -105,6 +113,7 @@ impl AllParameters {
                 ));
             }
         };
+
         Ok((all, act))
     }
 

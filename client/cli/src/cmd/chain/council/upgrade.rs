@@ -52,6 +52,7 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
         .into_iter()
         .filter_map(|(_, status)| status.ok())
         .collect();
+
     let versions = || {
         statuses
             .iter()
@@ -61,6 +62,7 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
         .map(|versions| versions.current)
         .max()
         .unwrap_or(1);
+
     if versions().next().is_some() && versions().all(|versions| versions.newest <= current) {
         let why =
             format!("the chain runs protocol {current}, and no validator supports a newer one");
@@ -79,6 +81,7 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
     } else {
         0
     };
+
     for seat in seats {
         let status = statuses.iter().find(|status| status.key == seat.key);
         let announced =
@@ -92,12 +95,14 @@ pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
             (None, None) => lacking.push(format!("{} does not respond", show_key(&seat.key.0))),
         }
     }
+
     if lacking.len() <= tolerated {
         lacking.iter().for_each(|why| {
             eprintln!("warning: {why}; a validator with an older release stops at the upgrade")
         });
         return Ok(Act::Upgrade { protocol, support });
     }
+
     Err(Failure::refused(format!(
         "not every validator supports protocol {protocol}: {}",
         lacking.join("; ")
@@ -110,6 +115,7 @@ pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
     let Some(Act::Upgrade { protocol, .. }) = Act::of(body) else {
         return Ok(());
     };
+
     let mut versions = chain
         .statuses()
         .await
@@ -118,5 +124,6 @@ pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
     if versions.any(|versions| versions.next.unwrap_or(versions.current) >= protocol) {
         return Ok(());
     }
+
     collect(chain).await.map(drop)
 }
