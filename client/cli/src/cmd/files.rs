@@ -1,4 +1,4 @@
-//! Helpers that read files and create directories, with user-facing errors.
+//! Helpers that read and write files and create directories, with user-facing errors.
 
 use std::path::Path;
 
@@ -11,9 +11,10 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(file).map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))
 }
 
-/// Reads a file, or stdin for `-`, and stops as soon as it has more than `max` bytes.
+/// Reads a file, or stdin for `-`. Fails as soon as the input exceeds `max` bytes.
 pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
     use std::io::Read;
+
     let mut bytes = Vec::new();
     let read = match file == Path::new("-") {
         true => std::io::stdin().take(max + 1).read_to_end(&mut bytes),
@@ -21,6 +22,7 @@ pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
             std::fs::File::open(file).and_then(|file| file.take(max + 1).read_to_end(&mut bytes))
         }
     };
+
     if read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))? as u64 > max
     {
         let why = format!(
@@ -30,13 +32,16 @@ pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
         );
         return Err(Failure::check("out_of_bounds", why).hint("docs/limits.md lists the limits"));
     }
+
     Ok(bytes)
 }
 
-/// Writes secret bytes to stdout for `-`, or replaces a file with one that only its owner can read. Does not replace a key.
+/// Writes secret bytes to stdout for `-`, or else to a file that only its owner can read. Refuses
+/// to overwrite a key, except when `bytes` renew the credential in that file.
 pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     use std::io::Write;
     use std::os::unix::fs::PermissionsExt;
+
     if file == Path::new("-") {
         let mut out = std::io::stdout();
         return out
@@ -44,6 +49,7 @@ pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
             .and_then(|()| out.flush())
             .map_err(|e| Failure::stdout(&e));
     }
+
     let is_renewal = || {
         let old = CredentialFile::read(&read_at_most(file, 1 << 20).ok()?)?;
         Some(CredentialFile::read(bytes)?.renews(&old))
@@ -53,6 +59,7 @@ pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     } else {
         OutFile::create
     };
+
     let written = create(file).and_then(|mut out| {
         if out.file().metadata()?.is_file() {
             out.file()

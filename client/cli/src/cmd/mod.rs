@@ -53,6 +53,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         format: output,
         quiet,
     };
+
+    // Nodes and daemons set up logging from their own configuration.
     let is_role = matches!(
         command,
         Command::MetadataNode(_)
@@ -67,6 +69,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             ..wmall_runtime::logging::LogConfig::default()
         };
         wmall_runtime::logging::init(&quiet_logs);
+
         let name = format!("{command:?}").to_lowercase();
         span = wmall_traces::begin(
             name.split(|c: char| !c.is_alphanumeric())
@@ -74,13 +77,15 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
                 .unwrap_or_default(),
         );
     }
+
     dispatch(&context, command).instrument(span).await
 }
 
 type Running<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> + 'a>>;
 
-/// Creates a command's future in a stack frame of its own. Without optimisation, one frame for the
-/// futures of all commands takes megabytes, which each poll touches.
+/// Boxes a command's future, creating it in a separate stack frame. In an unoptimised build, a
+/// single frame for the futures of all commands would take megabytes, and every poll would touch
+/// that memory.
 fn boxed<'a>(command: impl AsyncFnOnce() -> Result<(), Failure> + 'a) -> Running<'a> {
     Box::pin(async move { command().await })
 }

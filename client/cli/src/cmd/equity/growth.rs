@@ -96,7 +96,7 @@ pub(crate) enum GrowthCommand {
     },
 }
 
-/// An invitation.
+/// The output of `wmall growth invite`.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Invitation {
     link: String,
@@ -120,6 +120,7 @@ fn overview(found: &GrowthOverview) -> String {
             ("price", price(found.price)),
         ]),
     };
+
     let row = |(name, fund): (&str, Fund)| {
         [
             &[name.into()][..],
@@ -132,6 +133,7 @@ fn overview(found: &GrowthOverview) -> String {
         ("marketing", found.marketing),
     ]
     .map(row);
+
     format!(
         "{terms}\n{}\n\nThe pools are shown in steps of 1% of their budgets.",
         table(&["pool", "budget", "spent", "balance", "available"], rows)
@@ -149,6 +151,7 @@ fn contributor(found: &Contributor) -> String {
         ("has invited", found.invited.to_string()),
         ("claimable", format!("{} WMALL", wmall(found.claimable))),
     ]);
+
     let rows = found.statements.iter().flat_map(|statement| {
         statement.lines.iter().map(|line| {
             vec![
@@ -159,6 +162,7 @@ fn contributor(found: &Contributor) -> String {
             ]
         })
     });
+
     format!(
         "{head}\n{}",
         table(&["month", "line", "count", "amount"], rows)
@@ -222,5 +226,6 @@ pub(crate) async fn run(context: &Context, command: GrowthCommand) -> Outcome {
         ),
         GrowthCommand::Reclaim { pool, execute } => (Act::Reclaim { pool }, execute),
     };
+
     execute(context, chain, act.body(), &args).await
 }

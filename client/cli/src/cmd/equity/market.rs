@@ -157,6 +157,7 @@ async fn place(context: &Context, chain: &ChainClient, side: Side, args: OrderAr
         reference,
         execute: args,
     } = args;
+
     let info = asset.info(chain).await?;
     let broker = super::shares::checked(chain, broker).await?.pop();
     let commission = broker
@@ -170,6 +171,7 @@ async fn place(context: &Context, chain: &ChainClient, side: Side, args: OrderAr
         commission,
     };
     let valid_for_ms = valid_for.as_millis().try_into().unwrap_or(u64::MAX);
+
     execute(
         context,
         chain,
@@ -196,6 +198,7 @@ async fn trade(context: &Context, chain: &ChainClient, side: Side, args: Treasur
     execute(context, chain, trade.body(units, limit, reference), &args).await
 }
 
+/// Parses the two values of `--give` or `--take`: an amount, then an asset.
 async fn quantity(chain: &ChainClient, words: &[String]) -> Outcome<Quantity> {
     let info = words[1]
         .parse::<AssetOf>()
@@ -224,6 +227,7 @@ fn describe(book: &Book, decimals: u8) -> String {
         .rev()
         .map(level("sell"))
         .chain(book.bids.iter().map(level("buy")));
+
     let auction = |auction: &Auction| {
         vec![
             time(auction.time_ms),
@@ -231,6 +235,7 @@ fn describe(book: &Book, decimals: u8) -> String {
             trimmed(auction.units, decimals),
         ]
     };
+
     format!(
         "{}\n\n{}\n\n{}",
         table(&["side", "price", "amount"], levels),
@@ -257,6 +262,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
         MarketCommand::Orders { account } => {
             let orders = chain.orders(&id_of(account)?).await?;
             let labels = Labels::of(chain, orders.iter().map(|order| order.terms.asset)).await;
+
             let row = |Order {
                            id,
                            terms,
@@ -272,6 +278,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
                     time(*until_ms),
                 ]
             };
+
             context.format.print(&orders, |all| {
                 table(
                     &["id", "side", "left", "price", "expires"],
@@ -298,6 +305,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MarketC
         } => {
             let give = quantity(chain, &give).await?;
             let take = quantity(chain, &take).await?;
+
             let act = Act::Swap {
                 with: with.checked(chain).await?,
                 give,

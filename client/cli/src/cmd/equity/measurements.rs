@@ -1,4 +1,5 @@
-//! An attestor's samples of the store, summed per period, and the figures that follow from them.
+//! Sums an attestor's samples of the store per period, and derives each node's reported figures
+//! from the sums.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,11 @@ type DiskKey = [u8; 32];
 struct DiskSums {
     node: String,
     samples: u64,
+    /// The number of samples in which the disk was available.
     available: u64,
+    /// Bytes that survive 0, 1 and 2 losses.
     bytes: [u128; 3],
+    /// The numbers of passed and failed challenges.
     challenges: (u64, u64),
     was_quarantined: bool,
 }
@@ -34,7 +38,8 @@ type Challenges = BTreeMap<DiskKey, (u64, u64)>;
 pub(super) struct Measurements {
     /// The open period and the one before it, by number.
     periods: BTreeMap<u32, PeriodSums>,
-    /// The leader's counts of challenges in the last sample, and their id.
+    /// The metadata leader's challenge counters in the last sample, with the id of the tally that
+    /// they belong to.
     counts: Option<(u64, Challenges)>,
 }
 
@@ -43,16 +48,20 @@ impl Measurements {
     pub(super) fn add(&mut self, period: u32, sample: &Holdings) {
         self.periods
             .retain(|number, _| number.saturating_add(1) >= period);
+
         let counts = sample
             .disks
             .iter()
             .map(|disk| (disk.key, disk.challenges))
             .collect();
         let before = self.counts.replace((sample.tally, counts));
+
         let sums = self.periods.entry(period).or_default();
         sums.samples += 1;
         for disk in &sample.disks {
-            // The first sample has counts from before the measurement. A new leader starts at 0.
+            // Find the baseline to subtract from the cumulative counters. The first sample is its
+            // own baseline, because its challenges predate the measurement. A new leader counts
+            // from 0.
             let (passed, failed) = match &before {
                 None => disk.challenges,
                 Some((tally, counts)) => counts
@@ -61,6 +70,7 @@ impl Measurements {
                     .filter(|_| *tally == sample.tally)
                     .unwrap_or_default(),
             };
+
             let own = sums.disks.entry(disk.key).or_insert_with(|| DiskSums {
                 node: disk.node.to_string(),
                 ..DiskSums::default()
@@ -77,14 +87,16 @@ impl Measurements {
         }
     }
 
-    /// Returns each node's figures in a period with the keys of its disks, in order of their names. The bytes of a disk
-    /// count only if it has passed a challenge, and was never in quarantine.
+    /// Returns each node's figures for a period and the keys of its disks, ordered by node name. A
+    /// disk's bytes count only if the disk passed a challenge and was never quarantined in the
+    /// period.
     pub(super) fn figures(&self, period: u32) -> Option<Vec<(NodeFigures, Vec<DiskKey>)>> {
         let sums = self.periods.get(&period)?;
         let mut nodes = BTreeMap::<_, Vec<_>>::new();
         sums.disks
             .iter()
             .for_each(|disk| nodes.entry(&disk.1.node).or_default().push(disk));
+
         let figures = |(node, disks): (&String, Vec<(&DiskKey, &DiskSums)>)| {
             let trusted = || {
                 disks
@@ -100,6 +112,7 @@ impl Measurements {
                     .sum();
                 u64::try_from(total / u128::from(sums.samples)).unwrap_or(u64::MAX)
             });
+
             let figures = NodeFigures {
                 node: node.clone(),
                 disk: *disks[0].0,
@@ -145,6 +158,7 @@ mod tests {
                 },
             );
         }
+
         let (figures, disks) = all.figures(7).unwrap().remove(0);
         assert_eq!(
             (
@@ -155,6 +169,7 @@ mod tests {
             ),
             (250, 7, 8750, 3)
         );
+
         all.add(9, &Holdings::default());
         assert!(all.figures(7).is_none());
     }

@@ -90,6 +90,7 @@ fn votes(proposal: &Proposal, poll: Option<&Poll>) -> String {
             "{ballots} ballots of weight {turnout} for script {script}, quorum {needed}"
         );
     }
+
     match proposal.motion.electorate {
         Electorate::Seats => format!("{yes} seats for, {no} against, {needed} needed"),
         Electorate::Weight => format!("weight {yes} for, {no} against, quorum {needed}"),
@@ -110,6 +111,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         }
         Ok(chain.proposals(from).await?)
     };
+
     let row = |one: &Proposal| {
         let title = printable(&one.motion.title);
         vec![
@@ -120,6 +122,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             title,
         ]
     };
+
     let listing = Listing::new(
         context.format,
         &["id", "stage", "vote ends", "votes", "title"],
@@ -129,6 +132,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
 
 pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
     let proposal = chain.proposal(id).await?;
+
     let mut actions = Vec::new();
     for body in proposal.motion.measures.iter().map(Measure::body) {
         let (module, action) = decode_act(&body).unzip();
@@ -143,11 +147,13 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
         .await?;
         actions.push(json!({ "module": module, "action": action, "summary": summary }));
     }
+
     let failure = chain
         .proposal_failure(id)
         .await?
         .map(wmall_chain_runtime::explain);
     let poll = chain.poll(id).await?;
+
     context.format.print(
         &Shown {
             actions,
@@ -181,6 +187,7 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
                 .as_ref()
                 .and_then(|poll| poll.winner)
                 .map(|number| ("winner", format!("option {number}")));
+
             let head = [
                 ("title", proposal.motion.title.clone()),
                 (
@@ -199,6 +206,7 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
             let measures = Vec::from_iter(actions.iter().filter_map(|one| one["summary"].as_str()))
                 .join("\n\n");
             let text = Vec::from_iter(proposal.motion.text.lines().map(printable)).join("\n");
+
             format!(
                 "{}\n{measures}\n\n{text}",
                 fields(

@@ -141,7 +141,7 @@ pub(crate) enum EquityCommand {
     },
 }
 
-/// WMALL and the rewards.
+/// The state of WMALL and of the rewards, as `wmall equity show` prints it.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ShownEquity")]
 pub(crate) struct Shown {
@@ -240,6 +240,7 @@ fn describe(
             ),
         ),
     ]);
+
     let grant = |grant: &Grant| {
         vec![
             name_of(grant.allocation),
@@ -248,6 +249,7 @@ fn describe(
             grant.beneficiary.address(),
         ]
     };
+
     let attestor = |account: &AccountId| {
         vec![
             account.address(),
@@ -266,6 +268,7 @@ fn describe(
             attestors.iter().map(attestor),
         )
     });
+
     let grants = table(
         &["allocation", "total", "released", "account"],
         equity.grants.iter().map(grant),
@@ -282,6 +285,7 @@ async fn show(context: &Context, chain: &ChainClient) -> Outcome {
             .map(|month| months_after(listed_ms, month))
             .find(|at| *at > now_ms)
     };
+
     let shown = Shown {
         next_release_ms: equity.listed_ms.and_then(next),
         equity,
@@ -298,6 +302,7 @@ async fn earnings(context: &Context, chain: &ChainClient, account: &AccountId) -
         rewards: earnings.claimable,
         community: earnings.community,
     };
+
     context.format.print(&shown, |shown| {
         let amounts = [("dividends", shown.dividends), ("rewards", shown.rewards)];
         let community = shown
@@ -419,5 +424,6 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityC
             )
         }
     };
+
     propose(context, chain, decision, &out).await
 }

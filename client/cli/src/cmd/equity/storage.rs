@@ -63,6 +63,7 @@ pub(crate) struct NodePeriod {
     result: NodeReward,
 }
 
+/// Signs a registration of the payout `account` with the key of each of the data node's disks.
 fn registrations(
     chain: &ChainClient,
     account: AccountId,
@@ -71,6 +72,7 @@ fn registrations(
     let config = Config::load(file)?;
     let signed_ms = now_ms();
     let message = Registration::message(&chain.genesis().id(), &account, signed_ms);
+
     let sign = |disk: &wmall_data_node::DiskConfig| {
         let key = Superblock::load(&disk.path)
             .map_err(|why| Failure::local(format!("cannot read disk {}", disk.name), &why))?
@@ -84,6 +86,7 @@ fn registrations(
             signature,
         })
     };
+
     config.raw.disks.iter().map(sign).collect()
 }
 
@@ -102,11 +105,13 @@ async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>)
             result,
         }));
     }
+
     if all.is_empty() {
         context.confirm(
             "note: a node is listed once attestors have reported on it, and the next period has ended; `wmall status` has the nodes' names",
         );
     }
+
     let row = |NodePeriod {
                    period,
                    until_ms,
@@ -139,6 +144,7 @@ async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>)
             }),
         ]
     };
+
     let columns = [
         "period",
         "node",
@@ -153,6 +159,7 @@ async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>)
         .print(&all, |all| table(&columns, all.iter().map(row)))
 }
 
+/// The daemon behind `wmall node attest`, which samples the store and reports to the chain.
 struct Attestor<'a> {
     context: &'a Context,
     chain: &'a ChainClient,
@@ -181,18 +188,21 @@ impl Attestor<'_> {
     async fn report(&mut self) -> Outcome {
         let overview = self.chain.rewards().await?;
         let own = self.key.account();
+
         self.period = overview.periods.first().map(|open| open.number);
         if let Some(open) = overview.periods.first() {
             self.every = self.every.min(Duration::from_millis(
                 open.until_ms.saturating_sub(open.from_ms) / 10,
             ));
         }
+
         if !overview.attestors.accounts.contains(&own) {
             return Err(Failure::usage(format!(
                 "{} is not an attestor",
                 own.address()
             )));
         }
+
         let period = self.period.unwrap_or(0).saturating_sub(1);
         let Some(all) = self
             .measurements
@@ -201,6 +211,8 @@ impl Attestor<'_> {
         else {
             return Ok(());
         };
+
+        // Report each node under its first disk that has a payout account, if there is such a disk.
         let mut nodes = Vec::new();
         for (mut figures, disks) in all {
             let mut is_registered = false;
@@ -217,6 +229,8 @@ impl Attestor<'_> {
             }
             nodes.push((is_registered, figures));
         }
+
+        // A report holds at most `MAX_NODES` nodes, so registered nodes take priority.
         nodes.sort_by_key(|(is_registered, _)| !is_registered);
         let mut nodes = Vec::from_iter(
             nodes
@@ -225,6 +239,7 @@ impl Attestor<'_> {
                 .map(|(_, figures)| figures),
         );
         nodes.sort_by(|one, other| one.node.cmp(&other.node));
+
         self.chain
             .planner(&self.key)
             .run(Act::Report { period, nodes }.body())
@@ -251,9 +266,12 @@ impl Attestor<'_> {
                     .hint("choose a new file for --state; the report then covers only the rest of the period")
             })?;
         }
+
+        // Fail at startup if the state file or the store is unusable. The loop only logs errors.
         self.save()?;
         let store = self.context.connect().await?;
         store.holdings().await?;
+
         loop {
             for (what, done) in [
                 ("report", self.report().await),
@@ -263,6 +281,7 @@ impl Attestor<'_> {
                     tracing::warn!(why = failure.reason(), "cannot {what}; trying again");
                 }
             }
+
             tokio::time::sleep(self.every.max(Duration::from_secs(1))).await;
         }
     }

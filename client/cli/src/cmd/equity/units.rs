@@ -12,6 +12,7 @@ pub(super) fn parse_price(text: &str) -> Result<u64, String> {
     wmall_chain_api::parse_amount(text, PRICE_DECIMALS)
 }
 
+/// Formats base units of WMALL as a decimal amount.
 pub(crate) fn wmall(units: u64) -> String {
     trimmed(units, WMALL_DECIMALS)
 }

@@ -1,4 +1,4 @@
-//! `wmall contract`.
+//! `wmall contract`: creates, tests, deploys, calls and inspects contracts.
 
 use wmall_chain_runtime::contracts::{Act, CODE, Call, Contract, Funds, Slot, account_of};
 use wmall_chain_runtime::queries;
@@ -155,7 +155,7 @@ pub(crate) struct ShownContract {
     #[serde(flatten)]
     contract: Contract,
     address: String,
-    /// The amount of `--asset` that it has.
+    /// The contract's balance of `--asset`.
     balance: Option<String>,
 }
 
@@ -211,6 +211,7 @@ async fn show(
     save: Option<PathBuf>,
 ) -> Outcome {
     let contract = chain.contract(id).await?;
+
     let mut balance = None;
     if let Some(asset) = asset {
         let info = asset.info(chain).await?;
@@ -223,17 +224,20 @@ async fn show(
         let labels = Labels::of(chain, [info.id]).await;
         balance = units.parse().ok().map(|units| labels.show(info.id, units));
     }
+
     if let Some(file) = save {
         if file.exists() {
             return Err(Failure::usage(format!("{} exists", file.display()))
                 .hint("choose another file for -O"));
         }
+
         let code = chain.table_entry(&CODE, &contract.code).await?;
         replace(
             &file,
             &code.ok_or(ChainError::NotFound("no validator has the code yet".into()))?,
         )?;
     }
+
     context.format.print(
         &ShownContract {
             contract,
@@ -265,6 +269,7 @@ async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<Stri
     let owner = chain.contract(id).await?.owner;
     let mut listing = Listing::new(context.format, &["key", "value"]);
     let row = |slot: &Slot| vec![printable(&slot.key), printable(&slot.value)];
+
     if let Some(key) = key {
         let value = chain
             .contract_value(id, &key)
@@ -284,6 +289,7 @@ async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<Stri
         )?;
         return listing.end();
     }
+
     let mut after = None;
     loop {
         let query = queries::ContractSlots {
@@ -295,6 +301,7 @@ async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<Stri
         let Some(last) = page.last() else {
             return listing.end();
         };
+
         after = Some(last.key.clone());
         listing.page(&page, row)?;
     }
@@ -328,6 +335,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
             let chain = &context.chain()?;
             let call = call.call(chain).await?;
             let reference = reference.unwrap_or_default();
+
             let body = match limit {
                 Some(limit) => Act::Call {
                     call,
@@ -341,6 +349,7 @@ pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome 
                         .await?
                 }
             };
+
             execute(context, chain, body, &args).await
         }
         ContractCommand::Query { call, caller } => {

@@ -184,6 +184,8 @@ impl EvmCommand {
 }
 
 impl CashArgs {
+    /// Returns the vault of `--gateway`, or else the only vault. Fails if its gateway is not
+    /// active.
     async fn vault(&self, chain: &ChainClient) -> Outcome<Vault> {
         let gateway = match (self.gateway, &overview(chain).await?.vaults[..]) {
             (Some(gateway), _) | (None, &[Vault { gateway, .. }]) => gateway,
@@ -194,6 +196,7 @@ impl CashArgs {
                 );
             }
         };
+
         if chain.member(&gateway).await?.status != Status::Active {
             return Err(Failure::check(
                 "refused",
@@ -201,6 +204,7 @@ impl CashArgs {
             )
             .hint("choose another with --gateway"));
         }
+
         Ok(vault_of(chain, &gateway).await?)
     }
 }
@@ -222,7 +226,9 @@ async fn deploy(
         }
         .body()
     };
-    // Gas is spent only if the ledger would accept the decision.
+
+    // Check the decision with a placeholder token first, so that no gas is spent if the ledger
+    // would reject it.
     let trial = chain
         .draft(appoint(Token {
             evm_chain: 0,
@@ -235,6 +241,7 @@ async fn deploy(
         }
         checked => checked.map(drop)?,
     }
+
     let hash = match deployment {
         Some(hash) => hash,
         None => TokenContract::deploy(wallet, ledger, &mandate).await?,
@@ -242,6 +249,7 @@ async fn deploy(
     context.confirm(format!(
         "the token is deployed; to draft its decision again, add --deployment 0x{hash}"
     ));
+
     propose(
         context,
         chain,
@@ -265,6 +273,7 @@ async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArg
         ))
         .hint("`wmall evm status` reports any unbacked amount"));
     }
+
     execute(context, chain, Act::Cover { units }.body(), args).await
 }
 
@@ -274,6 +283,7 @@ async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
     context.format.print(&done, |done| {
         format!("{} sent, {} waiting", done.sent, done.waiting)
     })?;
+
     match done.problems.is_empty() {
         true => Ok(()),
         false => Err(Failure::check("evm_reverted", done.problems.join("; "))
@@ -309,12 +319,14 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             let chain = &context.chain()?;
             let wallet = wallet.wallet(context)?;
             let to = to.checked(chain).await?;
+
             let bridge = bridge(chain).await?;
             if bridge.open_mandate().is_none() {
                 let why = format!("the bridge is {}, so nothing was burnt", bridge.state());
                 return Err(Failure::check("refused", why)
                     .hint("wait until `wmall evm status` shows it as open"));
             }
+
             let mined = TokenContract::open(&wallet.node, &bridge.token)
                 .await?
                 .burn(&wallet, to, amount)
@@ -337,6 +349,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
                     .await?
                     .check(cash.amount)?;
             }
+
             let act = reserve::Act::Withdraw {
                 gateway: vault.gateway,
                 units: cash.amount,
@@ -349,6 +362,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             let wallet = wallet.wallet(context)?;
             let to = to.checked(chain).await?;
             let vault = VaultContract::open(&wallet.node, &cash.vault(chain).await?).await?;
+
             Crossing::mined(
                 &vault.deposit(&wallet, to, cash.amount).await?,
                 to,
@@ -376,6 +390,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
                 Failure::usage("no committee is in office yet")
                     .hint("replace the first one with `wmall evm deploy`")
             })?;
+
             propose(
                 context,
                 chain,

@@ -1,4 +1,5 @@
-//! The commands of a signer's or a stablecoin gateway's operator. `--config` names the daemon's `evm.toml`.
+//! Commands for the operator of a signer or a stablecoin gateway. `--config` names the daemon's
+//! `evm.toml`.
 
 use std::net::SocketAddr;
 
@@ -58,7 +59,9 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
     if file.exists() {
         context.confirm(format!("{} exists, and was not changed", file.display()));
     } else {
+        // Validate the node's URL before writing any file.
         args.node.node()?;
+
         let mut config = Config::default();
         config.allow_plain_http = args.node.allow_plain_http;
         config.relay = args.relay;
@@ -68,11 +71,13 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
                 .canonicalize()
                 .map_err(|e| Failure::local(client.display(), &e))?;
         }
+
         create_directory(&args.dir)?;
         write_secret(
             &args.dir.join(&config.rpc_file),
             args.node.rpc.unwrap_or_default().as_bytes(),
         )?;
+
         if !args.dir.join(&config.evm_key).exists() {
             EvmKey::generate()?.save(&args.dir.join(&config.evm_key))?;
         }
@@ -82,6 +87,7 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
             key.save(&args.dir.join(&config.key))
                 .map_err(|e| Failure::local("cannot save the key", &e))?;
         }
+
         replace(
             &file,
             toml::to_string(&config)
@@ -89,6 +95,7 @@ fn init(context: &Context, args: InitArgs) -> Outcome {
                 .as_bytes(),
         )?;
     }
+
     let config = Config::load(&file)?;
     let account = config.account.unwrap_or(load(&config.key)?.account());
     EvmIdentity {
@@ -102,6 +109,7 @@ fn open(context: &Context) -> Outcome<Daemon> {
     let file = context.role_config()?;
     let config = Config::load(file)
         .map_err(|why| Failure::from(why).hint("--config names the daemon's evm.toml"))?;
+
     let chain = context.with_config(config.client.clone()).chain();
     let chain = chain.map_err(|failure| {
         failure.hint("`client` in evm.toml names the client configuration for the ledger")
@@ -123,6 +131,7 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
             let daemon = open(context)?;
             let file = context.role_config()?;
             let config = Config::load(file)?;
+
             wmall_runtime::logging::init_node(
                 &config.log,
                 &Default::default(),
@@ -130,6 +139,7 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
                 &daemon.wallet.key.address().to_string(),
             );
             role::reload_on_hangup(file, config, Config::load)?;
+
             let stopped = daemon
                 .run(
                     role,
@@ -142,10 +152,11 @@ pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<Init
     }
 }
 
-/// Tries both sides at once, since either chain may be down.
+/// Pauses the bridge on the ledger and on the token concurrently, since either chain may be down.
 pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outcome {
     let daemon = open(context)?;
     let signer = daemon.signer();
+
     let on_token = async {
         let token = match token {
             Some(address) => Token {
@@ -157,11 +168,13 @@ pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outco
         };
         signer.pause_token(&token).await
     };
+
     let report = |side: &str, result: Result<(), EvmError>| {
         result
             .inspect(|()| context.confirm(format!("paused the {side}")))
             .inspect_err(|why| eprintln!("the {side} is NOT paused: {why}"))
     };
+
     let (ledger, token) = tokio::join!(
         async { report("ledger's side", signer.pause_ledger().await) },
         async { report("token", on_token.await) }
@@ -189,6 +202,7 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
         chain, key, wallet, ..
     } = open(context)?;
     let evm_chain = wallet.node.chain_id().await?;
+
     let parameters = chain.module_parameters().await?;
     if let Some(max) = parameters
         .iter()
@@ -200,7 +214,9 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
         );
         return Err(Failure::usage(why).hint("lower --daily-limit"));
     }
-    // Gas is spent only if the ledger would accept a vault.
+
+    // Plan with placeholder values first, so that no gas is spent if the ledger would reject the
+    // vault.
     chain
         .planner(&key)
         .plan(
@@ -212,6 +228,7 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
             .body(),
         )
         .await?;
+
     let terms = VaultTerms {
         coin,
         price,
@@ -220,7 +237,9 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
         minimum,
     };
     let (mined, quote) = VaultContract::deploy(&wallet, key.account(), &terms).await?;
-    // The ledger's record is permanent, so no reorganisation may undo the vault.
+
+    // The ledger's record is permanent, so wait until no EVM reorganisation can undo the
+    // deployment.
     context.confirm("deployed the vault; waiting up to an hour until its block is final");
     let address = wallet.node.finally_created(mined).await?;
     chain
@@ -234,6 +253,7 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
             .body(),
         )
         .await?;
+
     context.format.print(
         &vault_of(&chain, &key.account()).await?,
         |Vault { address, .. }| address.to_string(),

@@ -126,7 +126,7 @@ pub(crate) enum KeyCommand {
     },
 }
 
-/// The public side of an EVM key, and of a daemon's ledger key.
+/// The address of an EVM key and, for a daemon, its account on the ledger.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct EvmIdentity {
     pub(super) address: EvmAddress,
@@ -158,6 +158,7 @@ pub(super) fn key(context: &Context, command: KeyCommand) -> Outcome {
         }
         KeyCommand::Show { file } => file,
     };
+
     EvmIdentity {
         address: EvmKey::load(&file)?.address(),
         account: None,

@@ -16,14 +16,14 @@ use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::wmall;
 use crate::cmd::loyalty::merchant::point;
 
-/// Both chains' sides of the bridge and the vaults.
+/// The state of the bridge and the vaults, on the ledger and on the EVM chain.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct EvmStatus {
     #[serde(flatten)]
     ledger: Overview,
     /// The token in the latest block. Null without an EVM node.
     token: Option<TokenStatus>,
-    /// The vaults on that node's chain.
+    /// The vaults on the EVM node's chain.
     terms: Vec<VaultStatus>,
 }
 
@@ -32,15 +32,15 @@ pub(crate) struct EvmStatus {
 enum CrossingState {
     /// The committee has not signed or attested yet.
     AwaitsSigners,
-    /// Anyone can mint it with `evm relay`.
+    /// The committee has signed, and anyone can mint the tokens with `evm relay`.
     AwaitsRelay,
-    /// An EVM block has it, but is not final.
+    /// The transaction is in an EVM block that is not final yet.
     AwaitsFinality,
     /// The release waits for the daily limit, or for the end of a pause.
     AwaitsRelease,
-    /// The gateway has not paid it yet.
+    /// The gateway has not paid the withdrawal yet.
     AwaitsGateway,
-    /// Its deadline has passed. Unless it was minted, it will be refunded.
+    /// The deadline has passed. The transfer will be refunded unless it was minted.
     Expired,
     Delivered,
     Refunded,
@@ -48,10 +48,11 @@ enum CrossingState {
     Deposited,
 }
 
-/// A transfer, a burn, a deposit or a withdrawal.
+/// A movement of funds between the ledger and an EVM chain: a transfer, burn, deposit or
+/// withdrawal.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Crossing {
-    /// The transaction that started it, on either chain.
+    /// The id of the originating transaction, on either chain.
     id: Hex,
     state: CrossingState,
     to: String,
@@ -75,6 +76,7 @@ fn committee(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, Strin
         wmall(*minimum),
         wmall(*daily_limit)
     );
+
     [(label, head)]
         .into_iter()
         .chain(signers.iter().map(|one| {
@@ -101,6 +103,7 @@ fn describe(
             .map_or("none", Bridge::state)
             .to_string(),
     )];
+
     if let Some(bridge) = &ledger.bridge {
         let pause = if token.is_some_and(|token| token.is_paused) {
             ", paused"
@@ -136,6 +139,7 @@ fn describe(
                 .flat_map(|mandate| committee("appointed", mandate)),
         );
     }
+
     for vault in &ledger.vaults {
         all.push((
             "vault",
@@ -162,6 +166,7 @@ fn describe(
             ));
         }
     }
+
     fields(
         all.into_iter().chain(
             ledger
@@ -178,6 +183,7 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
         token: None,
         terms: Vec::new(),
     };
+
     if let Some(node) = &node {
         let warn = |what, why| eprintln!("warning: {what}: {why}");
         if let Some(Bridge { token, .. }) = &shown.ledger.bridge {
@@ -189,7 +195,9 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
             };
             shown.token = status.await.map_err(|why| warn(token.address, why)).ok();
         }
-        // The ledger is read again, so that it has every transfer that the token has minted.
+
+        // Read the ledger again after the token, so that the ledger's totals include every minted
+        // transfer.
         if let Some(token) = shown.token
             && let unbacked @ 1.. = token.unbacked(&bridge(chain).await?)
         {
@@ -198,6 +206,7 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
                 wmall(unbacked)
             ));
         }
+
         for vault in &shown.ledger.vaults {
             let status = async {
                 VaultContract::open(node, vault)
@@ -210,6 +219,7 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
                 .extend(status.await.map_err(|why| warn(vault.address, why)));
         }
     }
+
     context.format.print(&shown, describe)
 }
 
@@ -228,6 +238,7 @@ async fn outbound(
         }
         None => Ok(false),
     };
+
     let deadline_ms = transfer.deadline_s * 1000;
     let needed = quorum(
         bridge
@@ -244,6 +255,7 @@ async fn outbound(
         _ if approvals(chain, &bridge, &transfer).await? < needed => CrossingState::AwaitsSigners,
         _ => CrossingState::AwaitsRelay,
     };
+
     let amount = format!("{} WMALL", wmall(transfer.units));
     Ok(Crossing {
         id: transfer.id.into(),
@@ -282,9 +294,11 @@ impl Crossing {
     }
 }
 
+/// Returns the burn or deposit that the EVM transaction `mined` made, if any.
 async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Option<Crossing>> {
     let Overview { bridge, vaults, .. } = overview(chain).await?;
     let is_final = node.is_final(mined).await?;
+
     if let Some(bridge) = bridge
         && let Ok(token) = TokenContract::open(node, &bridge.token).await
         && let Some(number) = token.burn_in(mined)
@@ -301,6 +315,7 @@ async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Opt
             ..Crossing::mined(mined, to, format!("{} WMALL", wmall(units)))
         }));
     }
+
     for vault in &vaults {
         if let Ok(vault) = VaultContract::open(node, vault).await
             && let Some(number) = vault.deposit_in(mined)
@@ -317,14 +332,17 @@ async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Opt
             }));
         }
     }
+
     Ok(None)
 }
 
+/// Returns the withdrawal that the ledger transaction `id` requested, if any.
 async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option<Crossing>> {
     let status = chain.transaction_status(id).await?;
     let Some((sent, proof)) = status.transaction.zip(status.receipt) else {
         return Ok(None);
     };
+
     let hold = proof.receipt.ledger_events().find_map(|event| {
         if let LedgerEvent::Hold { hold, .. } = event {
             Some(hold)
@@ -343,6 +361,7 @@ async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option
     else {
         return Ok(None);
     };
+
     let holder = sent.unsigned.sender;
     let vault = VaultContract::open(node, &vault_of(chain, &gateway).await?).await?;
     let payout = payout_id(&holder, units, &reference);
@@ -350,6 +369,7 @@ async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option
         gateway,
         withdrawal: hold,
     };
+
     let state = if vault.is_paid(payout, At::Finalized).await? {
         CrossingState::Delivered
     } else if vault.is_paid(payout, At::Latest).await? {
@@ -359,6 +379,7 @@ async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option
     } else {
         CrossingState::AwaitsGateway
     };
+
     let to = reference.split(' ').next().unwrap_or_default().into();
     Ok(Some(Crossing {
         id,
@@ -380,6 +401,7 @@ pub(super) async fn show(
             .await?
             .print(context);
     }
+
     let node = &node.node()?;
     if let Some(bridge) = overview(chain).await?.bridge
         && let Ok(token) = TokenContract::open(node, &bridge.token).await
@@ -391,6 +413,7 @@ pub(super) async fn show(
         )
         .hint("do not send it again; docs/guides/evm.md has the steps after a successor chain"));
     }
+
     let found = match node.mined(id).await? {
         Some(mined) => inbound(chain, node, &mined).await?,
         None => withdrawal(chain, node, id).await?,

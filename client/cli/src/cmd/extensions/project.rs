@@ -36,6 +36,7 @@ pub(super) fn create(context: &Context, directory: &Path, example: Example) -> O
         ("host.ts", source!("assembly/host.ts")),
         ("package.json", source!("template.json")),
     ];
+
     if let Some(taken) = files
         .iter()
         .map(|(name, _)| directory.join(name))
@@ -46,10 +47,12 @@ pub(super) fn create(context: &Context, directory: &Path, example: Example) -> O
                 .hint("choose a new directory"),
         );
     }
+
     create_directory(directory)?;
     files
         .iter()
         .try_for_each(|(name, text)| replace(&directory.join(name), text.as_bytes()))?;
+
     context.confirm(format!(
         "created {}; there, run `npm install`, `npm run build` and `wmall contract test`",
         directory.display()

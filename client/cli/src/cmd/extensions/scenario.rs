@@ -10,10 +10,11 @@ use wmall_ledger::SYMBOLS;
 use crate::cmd::chain::prelude::*;
 use crate::cmd::files::read_at_most;
 
-/// The first contract of a chain.
+/// The id of the contract under test, which is the first to be deployed in the sandbox.
 const CONTRACT: u32 = 1;
 const FORMAT: &str = "docs/guides/contracts.md describes the test file";
 
+/// The content of a test file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Scenario {
@@ -25,6 +26,7 @@ struct Scenario {
     call: Vec<Step>,
 }
 
+/// An argument or expected output. A string `@name` stands for the address of that account.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a string or a whole number")]
 enum Text {
@@ -32,6 +34,7 @@ enum Text {
     Number(u64),
 }
 
+/// One `[[call]]` of a test file, with its expected results.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Step {
@@ -45,7 +48,7 @@ struct Step {
     limit: Option<u64>,
     returns: Option<Text>,
     emits: Option<Vec<String>>,
-    /// The name of a result code.
+    /// The name of the result code that the call must fail with.
     fails: Option<String>,
     #[serde(default)]
     balances: BTreeMap<String, Vec<String>>,
@@ -97,6 +100,7 @@ fn funds(sandbox: &Sandbox, text: &str) -> Outcome<(Funds, u8)> {
             "{text:?} is not an amount of a known asset, such as \"2.50 POINT\""
         ))
     })?;
+
     Ok((
         Funds {
             asset,
@@ -109,6 +113,7 @@ fn funds(sandbox: &Sandbox, text: &str) -> Outcome<(Funds, u8)> {
 impl Step {
     fn run(self, sandbox: &mut Sandbox) -> Outcome<TestedCall> {
         sandbox.wait(self.wait)?;
+
         let call = Call {
             contract: CONTRACT,
             method: self.method.clone(),
@@ -134,6 +139,7 @@ impl Step {
             limit: self.limit.unwrap_or(MAX_LIMIT),
             reference: String::new(),
         };
+
         let mut tested = TestedCall {
             method: self.method,
             work: None,
@@ -157,12 +163,14 @@ impl Step {
             }
             Err(error) => return Err(error.into()),
         }
+
         if failure != self.fails.as_deref() {
             tested.mismatches.push(format!(
                 "expected {}",
                 self.fails.as_deref().unwrap_or("success")
             ));
         }
+
         let returns = self.returns.map(|text| text.resolve(sandbox)).transpose()?;
         tested.mismatches.extend(
             returns
@@ -174,6 +182,7 @@ impl Step {
                 .filter(|all| *all != topics)
                 .map(|all| format!("expected the events {all:?}, got {topics:?}")),
         );
+
         for (name, text) in self
             .balances
             .iter()
@@ -194,6 +203,7 @@ impl Step {
                 )
             }));
         }
+
         Ok(tested)
     }
 }
@@ -208,9 +218,11 @@ pub(super) fn read_code(file: &Path) -> Outcome<Vec<u8>> {
     })
 }
 
+/// Deploys `code` in a new sandbox, and makes the calls of the test `file`.
 fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
     let mut scenario: Scenario =
         wmall_runtime::config::load_file(file).map_err(|why| Failure::usage(why).hint(FORMAT))?;
+
     let sandbox = &mut Sandbox::new()?;
     scenario
         .merchants
@@ -227,6 +239,7 @@ fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
                     .hint("a merchant's name is also the symbol of its points")
             })?;
     }
+
     let arguments = scenario
         .init
         .iter()
@@ -242,6 +255,7 @@ fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
         }
         .body(),
     )?;
+
     let run = |(number, step): (u32, Step)| {
         step.run(sandbox).map_err(|why| {
             Failure::usage(format!(
@@ -262,6 +276,7 @@ pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Ou
         path
     };
     let all = play(&file, &code.unwrap_or(file.with_file_name("contract.wasm")))?;
+
     let row = |(number, one): (u32, &TestedCall)| {
         let verdict = if one.mismatches.is_empty() {
             "ok".into()
@@ -283,6 +298,7 @@ pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Ou
             (1..).zip(all).map(row),
         )
     })?;
+
     match all.iter().filter(|one| !one.mismatches.is_empty()).count() {
         0 => Ok(()),
         failed => Err(Failure::check(
@@ -304,12 +320,14 @@ mod tests {
             let all = play(file, &root.join(format!("build/{name}.wasm"))).unwrap();
             Vec::from_iter(all.into_iter().flat_map(|one| one.mismatches))
         };
+
         for name in ["stamp-card", "joint-promotion", "ranked-choice"] {
             assert_eq!(
                 mismatches(&root.join(format!("scenarios/{name}.toml")), name),
                 [""; 0]
             );
         }
+
         let file = tempfile::NamedTempFile::new().unwrap();
         let wrong = "init=[1,2,3]\n[[call]]\nmethod='stamps'\nreturns=1\nemits=['a']\nfails='b'\nbalances.shop=['1 POINT']";
         std::fs::write(&file, wrong).unwrap();

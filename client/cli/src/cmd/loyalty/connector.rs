@@ -1,4 +1,5 @@
-//! `wmall points connector`.
+//! `wmall points connector`: runs the webhook connector, and imports and compares a merchant's own
+//! balances.
 
 use std::net::SocketAddr;
 
@@ -115,12 +116,14 @@ pub(crate) struct OpeningBalances {
 
 async fn opening(context: &Context, args: BalancesArgs, dry_run: bool) -> Outcome {
     let mut balances = args.read(context)?;
+
     let mut recorded = None;
     if !dry_run {
         let opened = balances.open(&args.till.till(context).await?).await;
         recorded = Some(opened.map_err(|error| failure(&args.file, error))?.recorded);
         judge(context, &args.file, &balances.findings)?;
     }
+
     let (members, points) = balances.totals();
     context.format.print(
         &OpeningBalances {
@@ -142,6 +145,7 @@ async fn compare(context: &Context, args: BalancesArgs) -> Outcome {
         .read(context)?
         .compare(&args.till.till(context).await?)
         .await?;
+
     context.format.print(
         &comparison,
         |Comparison {
@@ -170,6 +174,7 @@ async fn compare(context: &Context, args: BalancesArgs) -> Outcome {
             lines.join("\n")
         },
     )?;
+
     if comparison.differences.is_empty() && comparison.unlisted.is_none() {
         return Ok(());
     }
@@ -200,11 +205,13 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
         till,
         ..
     } = args;
+
     let mut source = Source::default();
     source.profile = args.source.profile()?;
     source.public_url = args.public_url;
     source.notify_url = args.notify_url;
     source.members = args.members;
+
     let secret = wmall_runtime::text::read(&file)
         .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
     if secret.trim().len() < MIN_WEBHOOK_SECRET {
@@ -214,6 +221,7 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
         );
         return Err(Failure::usage(why).hint("create one with `openssl rand -hex 32`"));
     }
+
     let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles {
         certificate,
         key,
@@ -225,6 +233,7 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
                 .hint("add --tls-cert and --tls-key"),
         );
     }
+
     let scheme = if tls.is_some() { "https" } else { "http" };
     let options = ConnectorOptions {
         directory,
@@ -233,6 +242,7 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
         webhook_secret: secret.trim().into(),
         per: args.source.per,
     };
+
     let stopped = |error: std::io::Error| Failure::local("cannot run the connector", &error);
     let connector = Connector::bind_to(till.till(context).await?, options, source)
         .await
@@ -241,5 +251,6 @@ async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
         "listening on {scheme}://{}/sales",
         connector.address().map_err(stopped)?
     ))?;
+
     connector.run().await.map_err(stopped)
 }

@@ -23,11 +23,13 @@ pub(crate) struct EntryArgs {
 }
 
 impl EntryArgs {
+    /// Returns the merchant's points program, and the hashed id of `--member` if it is given.
     async fn resolve(&self, chain: &ChainClient) -> Outcome<(Program, Option<MemberId>)> {
         let program = self.acting.program(chain).await?;
         let Some(number) = &self.member else {
             return Ok((program, None));
         };
+
         Ok((
             program,
             Some(
@@ -173,7 +175,7 @@ pub(crate) enum LinkCommand {
 pub(crate) struct Balance {
     /// The points under the member number, or in the wallet.
     balance: String,
-    /// The points that later awards pay first.
+    /// Points that the customer owes. Later awards repay this debt first.
     debt: String,
     /// The wallet that the member number is linked to. Its points are not in `balance`.
     linked: Option<AccountId>,
@@ -184,6 +186,7 @@ pub(crate) struct Balance {
 async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> Outcome {
     let key = args.key.as_deref().map(load).transpose()?;
     let program = program_of(chain, args.merchant.as_ref(), key.as_ref()).await?;
+
     let (customer, card) = match args.account.map(id_of).transpose()? {
         Some(account) => {
             let held = chain
@@ -210,6 +213,7 @@ async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> O
         }
     };
     let pending = chain.pending_points(program.asset, &customer).await?;
+
     let [balance, debt, pending] =
         [card.balance, card.debt, pending].map(|units| show_amount(units, program.decimals));
     context.format.print(
@@ -281,6 +285,7 @@ async fn link(context: &Context, chain: &ChainClient, command: LinkCommand) -> O
             )
         }
     };
+
     execute(context, chain, act.body(), &args).await
 }
 
@@ -298,6 +303,7 @@ pub(crate) async fn run(
                     Customer::Member(member.ok_or_else(|| Failure::usage("give --to or --member"))?)
                 }
             };
+
             let change = Change::Award {
                 customer,
                 units: parse_amount(&points, program.decimals)?,
@@ -313,6 +319,7 @@ pub(crate) async fn run(
             let units = points
                 .map(|points| parse_amount(&points, program.decimals))
                 .transpose()?;
+
             let change = match member.zip(units) {
                 Some((member, units)) => Change::Deduct { member, units },
                 None => Change::Reverse {
@@ -325,11 +332,13 @@ pub(crate) async fn run(
         CustomerCommand::Redeem { points, entry } => {
             let (program, member) = entry.resolve(chain).await?;
             let units = parse_amount(&points, program.decimals)?;
+
             if let Some(member) = member {
                 return entry
                     .record(context, chain, &program, Change::Redeem { member, units })
                     .await;
             }
+
             let act = Act::Redeem {
                 merchant: program.merchant,
                 units,

@@ -47,6 +47,7 @@ impl TradeArgs {
         let program = merchant.program(chain).await?;
         let trade = trade(program.merchant);
         let units = parse_amount(&self.points, program.decimals)?;
+
         let quote = chain.price(trade, units).await?;
         let limit = match (&self.limit, trade) {
             (None, _) => trade.limit(quote, self.slippage.unwrap_or(DEFAULT_SLIPPAGE_BPS)),
@@ -55,6 +56,7 @@ impl TradeArgs {
             }
             (Some(limit), _) => parse_amount(limit, POINT_DECIMALS)?,
         };
+
         execute(
             context,
             chain,
@@ -150,9 +152,11 @@ async fn quote(
         .or(to)
         .filter(|_| from != to)
         .ok_or_else(|| Failure::usage("a trade needs two different assets"))?;
+
     let units = parse_amount(points, first.decimals)?;
     let merchant = |side: Option<Program>| side.map(|side| side.merchant);
     let quoted = chain.quote(merchant(from), merchant(to), units).await?;
+
     for side in from.iter().chain(&to) {
         let member = chain.member(&side.merchant).await.ok();
         if let Some(member) =
@@ -164,6 +168,7 @@ async fn quote(
             );
         }
     }
+
     let (give, get) = if from.is_some() {
         (units, quoted)
     } else {
@@ -174,6 +179,7 @@ async fn quote(
     };
     let labels = Labels::of(chain, from.into_iter().chain(to).map(|side| side.asset)).await;
     let name = |side: Option<Program>| side.map_or("POINT".into(), |side| labels.name(side.asset));
+
     let quote = Quote {
         give: show(from, give),
         get: show(to, get),
@@ -205,6 +211,7 @@ pub(crate) async fn run(
                 valid_for_ms: valid.as_millis().try_into().unwrap_or(u64::MAX),
             };
             execute(context, chain, act.body(), &acting.execute).await?;
+
             if let Some(next) = chain
                 .rate(&merchant)
                 .await

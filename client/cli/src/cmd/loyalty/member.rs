@@ -151,6 +151,7 @@ fn row(member: &Member, frozen: &[AccountId]) -> Vec<String> {
     };
     let name = printable(&member.name);
     let roles = Vec::from_iter(member.roles.iter().map(name_of));
+
     vec![
         member.id.to_string(),
         name,
@@ -217,8 +218,8 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
     propose(context, chain, act.body(), &args.out).await
 }
 
-/// Warns if resuming a member now would unlock the key that the council is about to replace. The ledger allows that,
-/// because it is the only way to withdraw a mistaken recovery.
+/// Warns if resuming a member now would unlock the key that the council is about to replace. The
+/// ledger allows the resumption, because it is the only way to withdraw a mistaken recovery.
 async fn warn_of_pending_key(chain: &ChainClient, account: &AccountId) {
     const RISK: &str = "if this decision takes effect before that, the old key can pay again, \
                         and can cancel the recovery";
@@ -262,6 +263,7 @@ async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) ->
                     (Right::Till, parse_amount(&daily_limit, decimals)?)
                 }
             };
+
             let act = Act::Delegate {
                 account: account.checked(chain).await?,
                 right,
@@ -286,17 +288,20 @@ async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) ->
         }
         StaffCommand::Ls { merchant } => {
             let merchant = merchant.account(chain).await?;
+            // Fall back to `Staff` if the validator does not know the `AllStaff` query.
             let all: Vec<Staff> = match chain.query_if_known(queries::AllStaff { merchant }).await?
             {
                 Some(all) => all,
                 None => chain.run_query(queries::Staff { merchant }).await?,
             };
+
             let has_till = all.iter().any(|staff| staff.right == Right::Till);
             let decimals = if has_till {
                 chain.points(&merchant).await?.decimals
             } else {
                 0
             };
+
             let today = wmall_runtime::clock::now_ms() / 86_400_000;
             let row = |staff: &Staff| {
                 let show = |units| {
@@ -314,6 +319,7 @@ async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) ->
                     show(used),
                 ]
             };
+
             context.format.print(&all, |all| {
                 table(
                     &["account", "right", "daily limit", "used today"],

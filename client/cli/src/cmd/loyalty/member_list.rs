@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::merchant::parse_member;
 use crate::cmd::chain::prelude::*;
 
-/// Member numbers, each with the reference of one of its sales if the file has one.
+/// Maps each member number to the reference of one of that member's sales, if the file gives a
+/// reference.
 type Numbers = BTreeMap<String, Option<String>>;
 
 fn unquoted(cell: &str) -> &str {
@@ -46,7 +47,8 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
             continue;
         }
 
-        // A card moves only once, so a doubtful line must not move it.
+        // A member's card can move to the new secret only once, so reject any line that may have
+        // the wrong number.
         if till.member(&number)?.is_none() {
             return Err(format!("{line:?}: the number stands for a guest"));
         }
@@ -61,10 +63,12 @@ fn parse_numbers(text: &str, has_references: bool) -> Result<Numbers, String> {
             ));
         }
     }
+
     Ok(numbers)
 }
 
-/// Reads one member number per line. If the file `has_references`, the reference of a sale can follow each.
+/// Reads one member number per line. With `has_references`, each number may be followed by the
+/// reference of a sale.
 pub(super) fn read_numbers(file: &Path, has_references: bool) -> Outcome<Numbers> {
     let text = wmall_runtime::text::read(file)
         .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
@@ -87,6 +91,7 @@ pub(super) fn read_numbers(file: &Path, has_references: bool) -> Outcome<Numbers
             bare.len()
         );
     }
+
     Ok(numbers)
 }
 

@@ -7,7 +7,7 @@ use wmall_chain_runtime::points::Program;
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
 
-/// A merchant, given by the symbol of its points, or like any account.
+/// A merchant on the command line: the symbol of its points, or its address, id or key file.
 #[derive(Debug, Clone)]
 pub(crate) enum MerchantOf {
     Symbol(String),
@@ -53,7 +53,7 @@ pub(crate) async fn merchant_of(
     }
 }
 
-/// Like [`merchant_of`], and returns the merchant's points.
+/// Returns the points program of the merchant that [`merchant_of`] selects.
 pub(crate) async fn program_of(
     chain: &ChainClient,
     named: Option<&MerchantOf>,
@@ -100,7 +100,8 @@ pub(crate) struct SecretArgs {
 }
 
 impl SecretArgs {
-    /// Returns the secret, if it is the one that the merchant's points were created with.
+    /// Returns the member secret, after checking it against the fingerprint in the merchant's
+    /// points program.
     pub(crate) fn checked(
         &self,
         program: &Program,
@@ -119,7 +120,7 @@ impl SecretArgs {
         })
     }
 
-    /// Returns the secret in the file, or else that of the key.
+    /// Loads the secret from `--member-secret`, or else derives it from `key`.
     pub(crate) fn given(&self, key: Option<&KeyFile>) -> Outcome<Option<MemberSecret>> {
         let saved = self
             .member_secret

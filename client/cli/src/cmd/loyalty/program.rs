@@ -125,6 +125,7 @@ pub(crate) struct Shown {
     /// The debts of all customers.
     debt: String,
     rate: Option<ShownRate>,
+    /// Whether the rate has expired. Always false while `blocked` is set.
     is_stale: bool,
     /// A change of the rate that is not in force yet.
     next_rate: Option<ShownRate>,
@@ -137,7 +138,8 @@ pub(crate) struct Shown {
     cover_by_ms: Option<u64>,
     /// Why the merchant cannot award points, if it cannot.
     blocked: Option<String>,
-    /// The outstanding points and their cover, without the movements. Null before protocol 4.
+    /// The outstanding points and the deposit needed to cover them, without the period's movements.
+    /// Null before protocol 4.
     liability: Option<wmall_chain_runtime::settlement::Liability>,
 }
 
@@ -159,11 +161,13 @@ impl Shown {
             chain.rate(&merchant)
         )?;
         let (deposit, liability) = tokio::try_join!(chain.deposit(&member), chain.cover(&member))?;
+
         let cover = liability.map_or(0, |liability| liability.cover);
         let now = wmall_runtime::clock::now_ms();
         let deposit = deposit.as_ref();
         let rate = rate.as_ref();
         let blocked = obstacle(&member, deposit, now).map(explain);
+
         Ok(Self {
             symbol: info.terms.map(|terms| terms.symbol).unwrap_or_default(),
             asset: asset.0,
@@ -199,6 +203,7 @@ impl Shown {
         } else {
             "yes"
         };
+
         vec![
             self.symbol.clone(),
             self.name.clone(),
@@ -217,6 +222,7 @@ impl Shown {
         };
         let of_point =
             |amount: &Option<String>| amount.as_ref().map(|amount| format!("{amount} POINT"));
+
         let all = [
             ("symbol", Some(self.symbol.clone())),
             (
@@ -276,6 +282,7 @@ impl Shown {
             ),
             ("no awards", self.blocked.clone()),
         ];
+
         fields(
             all.into_iter()
                 .filter_map(|(name, value)| Some((name, value?))),
@@ -292,6 +299,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             .try_collect()
             .await
     };
+
     let columns = &["symbol", "merchant", "rate", "fee mode", "supply", "awards"];
     Listing::new(context.format, columns)
         .by_id(fetch, |shown: &Shown| shown.asset.into(), Shown::row)
@@ -357,11 +365,14 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
         PointsCommand::Secret { sign, out } => {
             let key = load(&sign.key)?;
             let chain = context.chain()?;
-            // Any other key would give a secret that fits no member numbers.
+
+            // Check the secret before saving it: any key but the merchant's derives a secret that
+            // matches no member number.
             SecretArgs::default()
                 .checked(&chain.points(&key.account()).await?, Some(&key))?
                 .save(&out)
                 .map_err(|e| Failure::local("cannot save the secret", &e))?;
+
             context.confirm(format!("created {}", out.display()));
             Ok(())
         }

@@ -222,6 +222,7 @@ fn describe(backing: &Backing, labels: &Labels) -> String {
             state.into(),
         ]
     };
+
     let totals = [
         ("supply", backing.supply),
         ("money", backing.money),
@@ -253,7 +254,8 @@ fn describe(backing: &Backing, labels: &Labels) -> String {
 pub(crate) struct ShownBacking {
     #[serde(flatten)]
     backing: Backing,
-    /// The gateways that hold money but are suspended, are revoked or have lost their role.
+    /// The gateways that hold money but cannot pay out, because they are suspended, revoked or no
+    /// longer have the role.
     unreachable: Vec<Gateway>,
 }
 
@@ -292,6 +294,7 @@ async fn withdrawals(
 ) -> Outcome {
     let holder = holder.map(id_of).transpose()?;
     let gateway = chain.member(&id_of(gateway)?).await?.account;
+
     let fetch = async |from| {
         Ok(chain
             .run_query(queries::Withdrawals {
@@ -319,6 +322,7 @@ async fn withdrawals(
             holder.address(),
         ]
     };
+
     let columns = &["id", "amount", "fee", "deadline", "reference", "holder"];
     Listing::new(context.format, columns)
         .by_id(fetch, |open: &Withdrawal| open.id, row)
@@ -484,5 +488,6 @@ pub(crate) async fn run(
             return trade.run(context, chain, merchant, Trade::Redeem).await;
         }
     };
+
     execute(context, chain, act.body(), &args).await
 }

@@ -1,4 +1,5 @@
-//! `wmall points rotate-secret`.
+//! `wmall points rotate-secret`: replaces the member secret, and moves each member's card to the id
+//! that the new secret derives from its number.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_api::{Hex, MemberSecret};
@@ -28,7 +29,8 @@ pub(crate) struct RotateArgs {
     sign: SignArgs,
 }
 
-/// Whether a transaction ran on this chain, and not at the same height of a predecessor.
+/// Returns whether a transaction ran on this chain, rather than at the same height on a predecessor
+/// chain.
 async fn ran_on_this_chain(chain: &ChainClient, transaction: Hex, height: u64) -> Outcome<bool> {
     if chain.genesis().predecessor.is_none() {
         return Ok(true);
@@ -49,7 +51,8 @@ async fn rotation_height(chain: &ChainClient, merchant: &AccountId) -> Outcome<O
     Ok(chain.query_if_known(query).await?.flatten())
 }
 
-/// Returns the card on which a sale was booked before the height `rotation`. Its id is public, so this needs no secret.
+/// Returns the id of the card that a sale was booked on. Card ids are public, so no secret is
+/// needed. Fails if the sale was booked after the height `rotation`.
 async fn card_of_sale(
     chain: &ChainClient,
     merchant: &AccountId,
@@ -69,7 +72,8 @@ async fn card_of_sale(
             .hint("copy the reference from the customer's receipt; nothing was changed"));
     };
 
-    // A later sale's card already belongs to a number. The height of a predecessor's sale says nothing.
+    // A sale after the rotation is on a card that already belongs to a number under the new secret.
+    // Heights on a predecessor chain cannot be compared with `rotation`.
     let is_later = rotation.is_some_and(|rotation| height > rotation)
         && ran_on_this_chain(chain, transaction.into(), height).await?;
     if is_later {
@@ -78,16 +82,19 @@ async fn card_of_sale(
             Failure::usage(why).hint("ask the customer for an older receipt; nothing was changed")
         );
     }
+
     Ok(id)
 }
 
+/// A member number, with its card's id under the old and the new secret.
 struct CardMove<'a> {
     number: &'a str,
     from: MemberId,
     to: MemberId,
 }
 
-/// Sends one batch. If the ledger rejects it because of one card, the error names that member number.
+/// Sends one batch of card moves. If the ledger rejects the batch because of one card, the error
+/// names that member number.
 async fn move_cards(
     chain: &ChainClient,
     key: &KeyFile,
@@ -109,6 +116,8 @@ async fn move_cards(
         result => return Ok(result.map(drop)?),
     };
 
+    // Find the cause. If an empty batch fails too, no card is at fault; otherwise try each card
+    // alone.
     planner.plan(action(&[])).await?;
     for card in batch.chunks(1) {
         if let Err(PlanError::Rejected(why)) = planner.plan(action(card)).await {
@@ -123,6 +132,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     let key = load(&args.sign.key)?;
     let numbers = read_numbers(&args.members, args.lost_secret)?;
     let program = chain.points(&key.account()).await?;
+
     let failed = |error: &dyn std::error::Error| {
         Failure::local("cannot use the file of the new secret", error)
     };
@@ -130,6 +140,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         true => MemberSecret::load(&args.out).map_err(|error| failed(&error))?,
         false => MemberSecret::of(&KeyFile::generate().map_err(|error| failed(&error))?),
     };
+
     let has_cards = unlisted(chain, &key.account(), std::iter::empty())
         .await?
         .is_some();
@@ -186,9 +197,12 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         });
     }
 
+    // Save the new secret before it takes effect, so that an interrupted run can continue.
     if !args.out.exists() {
         new.save(&args.out).map_err(|error| failed(&error))?;
     }
+
+    // With no cards to move, one empty batch still replaces the secret.
     for batch in moves
         .chunks(MAX_ENTRIES)
         .chain(moves.is_empty().then_some(&[][..]))
@@ -214,6 +228,7 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         ));
         return Ok(());
     }
+
     if let Some(why) = rest {
         return Err(Failure::check("not_found", why).hint(
             "the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
@@ -230,7 +245,8 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     Ok(())
 }
 
-/// Describes what the merchant's member numbers have beyond the cards of `moved`, if there is anything.
+/// Describes the points, debts and wallet links on the merchant's member cards other than `moved`.
+/// Returns `None` if there are none.
 async fn unlisted(
     chain: &ChainClient,
     merchant: &AccountId,
@@ -242,6 +258,7 @@ async fn unlisted(
         .table_entry(&MEMBER_TOTALS, &MemberTotals::position(program.asset))
         .await?
         .unwrap_or_default();
+
     let has_pending = rest.pending > 0;
     let read = async |id| -> Outcome<_> {
         let customer = Customer::Member(id);
@@ -252,6 +269,7 @@ async fn unlisted(
         };
         Ok((chain.card(program.asset, &customer).await?, pending))
     };
+
     let mut cards = stream::iter(moved).map(|id| Box::pin(read(id))).buffered(8);
     while let Some((card, pending)) = cards.try_next().await? {
         held = held.saturating_sub(card.balance);
@@ -259,6 +277,7 @@ async fn unlisted(
         rest.pending = rest.pending.saturating_sub(pending);
         rest.links = rest.links.saturating_sub(card.account.is_some().into());
     }
+
     let missing = Vec::from_iter(
         [
             (held, program.decimals, "points"),

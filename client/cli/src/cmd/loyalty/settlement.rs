@@ -110,6 +110,8 @@ pub(crate) enum SettlementCommand {
     },
 }
 
+/// Returns a merchant's member record and deposit. Fails if the merchant has not made a deposit
+/// yet.
 async fn joined(chain: &ChainClient, merchant: &MerchantOf) -> Outcome<(Member, Deposit)> {
     let member = chain.member(&merchant.account(chain).await?).await?;
     let missing = || {
@@ -122,6 +124,7 @@ async fn joined(chain: &ChainClient, merchant: &MerchantOf) -> Outcome<(Member, 
 
 async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
     let (member, deposit) = joined(chain, merchant).await?;
+
     let mut listing = Listing::new(context.format, Shown::COLUMNS);
     let mut from = 1;
     while from < deposit.open.number {
@@ -131,9 +134,11 @@ async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         };
         let mut page: Vec<Statement> = chain.run_query(query).await?;
         page.retain(|statement| (from..deposit.open.number).contains(&statement.period.number));
+
         listing.page(&Vec::from_iter(page.iter().map(Shown::from)), Shown::row)?;
         from = page.last().map_or(u32::MAX, |last| last.period.number + 1);
     }
+
     listing.page(&[Shown::from(&deposit.open)], Shown::row)?;
     listing.end()
 }
@@ -184,6 +189,7 @@ async fn export(
             Failure::check("not_found", format!("statement {period} is not closed yet")).hint(hint),
         );
     }
+
     let proof = chain.statement_proof(&member, period).await?;
     let of_points = if with_points {
         chain.liability_proof(&member, period).await?
@@ -191,12 +197,14 @@ async fn export(
         None
     };
     let content = render(out, &proven(chain.genesis(), &proof, of_points.as_ref())?.0)?;
+
     if out.is_file() && !proof_path(out).exists() {
         return Err(Failure::usage(format!(
             "{} exists and is not an export, so it was not overwritten",
             out.display()
         )));
     }
+
     replace(
         &proof_path(out),
         &[
@@ -207,6 +215,7 @@ async fn export(
         .concat(),
     )?;
     replace(out, &content)?;
+
     context.confirm(format!(
         "saved statement {period} in {}, and its proof in {}",
         out.display(),
@@ -226,6 +235,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
             .genesis()
             .clone(),
     };
+
     let corrupt = |why: String| {
         Failure::check("corrupt", why).hint("get the original files, or export the statement again")
     };
@@ -243,6 +253,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
             proof_path(file).display()
         ))
     })?;
+
     let (shown, height) = proven(&genesis, &proof, of_points.as_ref())
         .map_err(|error| corrupt(format!("the proof is not valid for this chain: {error}")))?;
 
@@ -251,6 +262,8 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
         .to_string();
     let found = wmall_runtime::text::read(file)
         .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
+
+    // Tolerate changes to line endings and to the formatting of JSON.
     let as_json = |text: &str| serde_json::from_str::<Value>(text).ok();
     if !found.trim_end().lines().eq(expected.trim_end().lines())
         && as_json(&found).is_none_or(|found| Some(found) != as_json(&expected))
@@ -260,6 +273,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
             file.display()
         )));
     }
+
     context.confirm(format!("verified: the statement is as of block {height}"));
     context.format.print(&shown, Shown::describe)
 }
@@ -269,6 +283,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
         SettlementCommand::Verify { file, genesis } => return verify(context, &file, genesis),
         _ => &context.chain()?,
     };
+
     let (act, args) = match command {
         SettlementCommand::Verify { .. } => return Ok(()),
         SettlementCommand::Ls { merchant } => return list(context, chain, &merchant).await,
@@ -303,6 +318,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                     Shown::from(&open).with(chain.liability(&member).await.ok().flatten())
                 }
             };
+
             return context.format.print(&shown, Shown::describe);
         }
         SettlementCommand::Disputes => {
@@ -379,10 +395,12 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             execute,
         ),
     };
+
     execute(context, chain, act.body(), &args).await
 }
 
-/// Verifies a closed statement, and its points if it has them. Also returns the height of the proof.
+/// Verifies the proof of a closed statement, and the proof of its points liability if given.
+/// Returns the statement and the height of its proof.
 fn proven(
     genesis: &wmall_ledger::Genesis,
     proof: &StatementProof,

@@ -37,7 +37,7 @@ pub(crate) struct Shown {
     net: String,
     /// Null while the statement is open.
     hash: Option<Hex>,
-    /// When an unpaid statement will be paid. Until then, a closed one can be disputed.
+    /// When an unpaid statement will be paid. A closed statement can be disputed until then.
     pay_at_ms: Option<u64>,
     /// What was paid out to the merchant's account.
     paid: Option<String>,
@@ -56,6 +56,7 @@ impl From<&Period> for Shown {
             count: line.count,
             amount: point(line.signed()),
         });
+
         Self {
             merchant: period.merchant,
             name: period.name.clone(),
@@ -142,6 +143,7 @@ impl Shown {
         let totals = [total("closing", &self.closing), total("net", &self.net)]
             .into_iter()
             .chain(outcome.into_iter().flatten());
+
         [total("opening", &self.opening)]
             .into_iter()
             .chain(lines)
@@ -177,6 +179,7 @@ impl Shown {
                 ),
             ),
         ];
+
         fields(head.into_iter().chain(self.notes()))
             + "\n"
             + &table(&["item", "count", "point"], self.figures())
@@ -187,6 +190,7 @@ impl Shown {
         out.write_record([
             "merchant", "name", "period", "from", "until", "item", "count", "amount", "text",
         ])?;
+
         let start = [
             self.merchant.address(),
             inert(&self.name),
@@ -203,6 +207,7 @@ impl Shown {
         ) {
             out.write_record(start.iter().chain(&row))?;
         }
+
         out.into_inner().map_err(csv::IntoInnerError::into_error)
     }
 
@@ -210,11 +215,13 @@ impl Shown {
         Self { liability, ..self }
     }
 
-    /// Returns the rows of the points: their smallest units as the count, and then their value.
+    /// Returns the rows for the points liability: each movement, with its base units in the count
+    /// column, and then the liability and its cover in POINT.
     fn points(&self) -> Vec<Vec<String>> {
         let Some(owed) = self.liability else {
             return Vec::new();
         };
+
         let units = owed
             .movements()
             .map(|(item, units)| vec![format!("units_{item}"), units.to_string(), String::new()]);

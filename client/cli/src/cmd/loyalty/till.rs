@@ -1,4 +1,4 @@
-//! `wmall points import`, and what all imports share.
+//! `wmall points import`, and the options and error reporting that all import commands share.
 
 use std::io::Read;
 
@@ -32,6 +32,7 @@ impl SourceArgs {
             || wmall_runtime::text::read(&self.profile),
             |text| Ok(text.into()),
         );
+
         text.map_err(|why| why.to_string()).and_then(|text| text.parse()).map_err(|why| {
     Failure::check("bad_config", format!("the profile {name} cannot be used: {}", why.trim_end()))
       .hint("name woocommerce, shopify or square, or start a file with `wmall points connector profile default`")
@@ -83,6 +84,7 @@ impl TillArgs {
                 .hint("add --key with the key file of the merchant or its till")
         };
         let key = load(self.key.as_deref().ok_or_else(missing)?)?;
+
         let chain = context.chain()?;
         let program = program_of(&chain, self.merchant.as_ref(), Some(&key)).await?;
         Ok(Till {
@@ -167,6 +169,7 @@ impl Imported {
             points_awarded,
             points_reversed,
         } = self.totals;
+
         let sent = match self.recorded.zip(self.already_recorded) {
             Some((recorded, before)) => {
                 format!("recorded now: {recorded}; recorded before: {before}")
@@ -179,6 +182,7 @@ impl Imported {
         } else {
             format!("ignored columns: {:?}\n", self.ignored_columns)
         };
+
         format!(
             "rows: {rows}; members: {members}\n  awards: {awards}, of {points_awarded} points\n  reversals: {reversals}, of \
              {points_reversed} points\n  without a member: {without_member}\n  below one point: {without_points}\n  \
@@ -225,7 +229,7 @@ pub(crate) fn failure(file: &Path, error: TillError) -> Failure {
     }
 }
 
-/// Returns the lines that show how a file was understood.
+/// Describes how a file was parsed: its encoding and its first rows.
 pub(crate) fn preview(findings: &Findings) -> String {
     let rows = String::from_iter(findings.preview.iter().map(|row| format!("  {row}\n")));
     format!(
@@ -239,19 +243,21 @@ pub(crate) fn preview(findings: &Findings) -> String {
     )
 }
 
-/// Prints the warnings, and fails with the list of bad rows if there is one.
+/// Prints an import's warnings. Fails with a list of the bad rows, if there are any.
 pub(crate) fn judge(context: &Context, file: &Path, findings: &Findings) -> Outcome {
     let bad = &findings.bad_rows;
-    // With JSON, a failure is the only text on stderr.
+    // With JSON output, a failure must be the only text on stderr, so the warnings are omitted.
     if bad.count == 0 || context.format != crate::format::Format::Json {
         findings
             .warnings
             .iter()
             .for_each(|warning| context.confirm(format!("warning: {warning}")));
     }
+
     let Some(first) = bad.rows.first() else {
         return Ok(());
     };
+
     let outcome = if first.result.is_some() {
         "all other rows are recorded"
     } else {
@@ -270,6 +276,7 @@ pub(crate) fn judge(context: &Context, file: &Path, findings: &Findings) -> Outc
             file.display()
         ),
     };
+
     let hints = std::collections::BTreeSet::from_iter(bad.rows.iter().map(|row| row.hint));
     let failure = match first.result {
         Some(code) => Failure::of_result(code, why),
@@ -289,12 +296,14 @@ pub(crate) fn open(file: &Path) -> Outcome<Box<dyn Read>> {
 pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     let failed = |error| failure(&args.file, error);
     let input = open(&args.file)?;
+
     let mut options = ExportOptions::default();
     options.profile = args.source.profile()?;
     options.columns = args.columns.unwrap_or_default();
     options.lines = args.lines;
     options.file = args.format.options();
     let mut export = Export::inspect(input, &options, args.source.per).map_err(failed)?;
+
     if args.dry_run
         && export.findings.bad_rows.count > 0
         && context.format != crate::format::Format::Json
@@ -308,6 +317,7 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     if args.dry_run || export.findings.bad_rows.count > 0 {
         judge(context, &args.file, &export.findings)?;
     }
+
     let totals = export.totals;
     let mut sent = None;
     if !args.dry_run {
@@ -316,17 +326,20 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         if context.quiet {
             bar.set_draw_target(indicatif::ProgressDrawTarget::hidden());
         }
+
         let result = export
             .record(&till, |done: Recording| {
                 bar.set_position(done.recorded + done.repeated)
             })
             .await;
         bar.finish_and_clear();
+
         let (recording, rejected) = result.map_err(failed)?;
         export.findings.bad_rows = rejected;
         judge(context, &args.file, &export.findings)?;
         sent = Some(recording);
     }
+
     let (recorded, already_recorded) = sent.map(|sent| (sent.recorded, sent.repeated)).unzip();
     let Export {
         findings,

@@ -59,6 +59,7 @@ fn rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
         };
         let target = printable(&auction.target.to_string());
         let period = [auction.from_ms, auction.until_ms].map(time);
+
         [
             &[target][..],
             &period,
@@ -92,6 +93,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsComm
         AdsCommand::Show(target) => Query::Auctions(target.into()),
         AdsCommand::Ls { merchant } => Query::Bids(merchant.account(chain).await?),
     };
+
     let all: Vec<Auction> = chain.mall(query).await?;
     let columns = [
         "target", "from", "until", "merchant", "product", "bid", "state",

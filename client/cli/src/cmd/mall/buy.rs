@@ -1,4 +1,5 @@
-//! `wmall order place`.
+//! `wmall order place`: prices an order, uploads its encrypted delivery address, and sends the
+//! order.
 
 use wmall_chain_runtime::mall::{Choices, Units};
 use wmall_client::{Checkout, PayWith};
@@ -85,6 +86,7 @@ async fn conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
         .map_err(Failure::usage)?
         .program(chain)
         .await?;
+
     Ok(PayWith {
         merchant: program.merchant,
         units: Some(parse_amount(points, program.decimals)?),
@@ -94,6 +96,7 @@ async fn conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
 pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArgs) -> Outcome {
     let buyer = args.execute.key()?.account();
     let shop = chain.shop(&args.shop.account(chain).await?).await?;
+
     let mut choices = Checkout::default();
     choices.lines = args.lines;
     choices.choices = Choices {
@@ -108,14 +111,16 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
     if let Some(referrer) = args.referrer {
         choices.referrer = Some(referrer.checked(chain).await?);
     }
+
     let mut order = chain.checkout(buyer, shop, choices).await?;
     let sealed = match &args.address {
         Some(file) if !order.is_repeat => order.deliver_to(&read_address(file)?)?,
         _ => None,
     };
     let body = order.action().body();
+
     if let Some(sealed) = sealed {
-        // An order that would fail must not leave an address behind.
+        // Check the order first, so that a rejected order leaves no address in the store.
         check(chain, body.clone(), &args.execute).await?;
         match &args.mailbox.url {
             Some(service) => {
@@ -131,5 +136,6 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
     } else if !order.is_repeat && !order.is_shipped() && args.address.is_some() {
         context.confirm("note: a pick-up or a service needs no address, so yours is not sent");
     }
+
     execute(context, chain, body, &args.execute).await
 }

@@ -10,7 +10,7 @@ use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{MerchantOf, merchant_of, point};
 use crate::cmd::loyalty::till::{FileArgs, failure, judge, open, preview};
 
-/// Maximum number of requests of one search.
+/// The maximum number of result pages that one search requests.
 const MAX_PAGES: usize = 100;
 
 #[derive(Debug, Args)]
@@ -90,6 +90,7 @@ impl Imported {
                 format!("the columns {}", ignored_columns.join(", ")),
             )
         });
+
         let all = [
             Some((
                 "variants",
@@ -106,6 +107,7 @@ impl Imported {
             (!skipped.is_empty())
                 .then(|| ("skipped", "the rows with a spreadsheet's totals".into())),
         ];
+
         let preview = if self.products.is_none() {
             preview(&self.findings)
         } else {
@@ -125,6 +127,7 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         directory,
     );
     let catalogue = read.map_err(failed)?;
+
     if args.dry_run
         && catalogue.findings.bad_rows.count > 0
         && context.format != crate::format::Format::Json
@@ -132,6 +135,7 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         context.confirm(preview(&catalogue.findings));
     }
     judge(context, &args.file, &catalogue.findings)?;
+
     let mut products = None;
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
         let key = load(&key)?;
@@ -144,6 +148,7 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
                     .hint(hint),
             );
         }
+
         let store = match args.bucket.filter(|_| catalogue.needs_store) {
             Some(bucket) => Some((context.connect().await?, bucket)),
             None => None,
@@ -156,6 +161,7 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
                 .map_err(failed)?,
         );
     }
+
     context.format.print(
         &Imported {
             totals: catalogue.totals,
@@ -205,6 +211,7 @@ pub(super) async fn list(context: &Context, chain: &ChainClient, merchant: &Merc
                 })
             },
         );
+
         table(
             &[
                 "id",
@@ -235,6 +242,7 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
         from: None,
         at_ms: now_ms(),
     };
+
     let mut all = Vec::new();
     for _ in 0..MAX_PAGES {
         let Results { offers, next } = chain.mall(Query::Search(search.clone())).await?;
@@ -244,6 +252,7 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
             break;
         }
     }
+
     if all.len() > args.limit.into() || search.from.is_some() {
         context.confirm("more products may match; add words, or raise --limit");
     }
@@ -274,6 +283,7 @@ pub(super) fn offers(all: &[Offer]) -> String {
             bid.map_or("", |_| "paid").into(),
         ]
     };
+
     table(
         &["id", "name", "category", "from", "rating", "place"],
         all.iter().map(row),
@@ -287,6 +297,7 @@ pub(super) async fn offer(chain: &ChainClient, id: u32) -> Outcome<Offer> {
             at_ms: now_ms(),
         })
         .await?;
+
     offer.ok_or_else(|| {
         Failure::check("not_found", format!("there is no product {id}"))
             .hint("`wmall mall search` prints the ids")
@@ -298,10 +309,12 @@ pub(super) async fn offer(chain: &ChainClient, id: u32) -> Outcome<Offer> {
 pub(crate) struct ShownProduct {
     #[serde(flatten)]
     offer: Offer,
-    /// The list and sale prices of each variant. Each is null before protocol 4.
+    /// The list and sale prices of each variant. The entries are null before protocol 4.
     pricing: Vec<Option<Pricing>>,
 }
 
+/// Returns the `note` column of a variant: whether it is a service, and any current or upcoming
+/// sale.
 fn remarks(pricing: Pricing) -> String {
     let sale = pricing
         .sale
@@ -323,6 +336,7 @@ fn remarks(pricing: Pricing) -> String {
                 )
             }
         });
+
     Vec::from_iter(
         pricing
             .is_service
@@ -339,6 +353,7 @@ pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> 
     let pricing = chain
         .pricing(shop.account, offer.product.skus.clone())
         .await?;
+
     context.format.print(
         &ShownProduct { offer, pricing },
         |ShownProduct { offer, pricing }| {
@@ -350,6 +365,7 @@ pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> 
             } = offer;
             let details = &product.details;
             let cid = |hash: &FileHash| FileId(hash.0).to_string();
+
             let mut all = vec![
                 (
                     "name",
@@ -378,6 +394,7 @@ pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> 
                     .map(|hash| ("description", cid(hash))),
             );
             all.extend(details.images.iter().map(|hash| ("image", cid(hash))));
+
             let row = |(one, pricing): (&OfferedVariant, &Option<Pricing>)| {
                 vec![
                     printable(&one.sku),

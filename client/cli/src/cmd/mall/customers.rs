@@ -41,11 +41,13 @@ pub(crate) struct RatingArgs {
 }
 
 pub(super) async fn rating(context: &Context, chain: &ChainClient, args: RatingArgs) -> Outcome {
+    // The last three fields below apply only to shops.
     let (query, shown) = match (args.shop, args.buyer) {
         (Some(shop), _) => (Query::ShopRating(shop.account(chain).await?), 6),
         (_, Some(buyer)) => (Query::BuyerRating(id_of(buyer)?), 3),
         _ => return Err(Failure::usage("give --shop or --buyer")),
     };
+
     context
         .format
         .print(&chain.mall(query).await?, |found: &CreditRating| {
@@ -94,6 +96,7 @@ pub(super) async fn run(
                     state.into(),
                 ]
             };
+
             return Listing::new(
                 context.format,
                 &[
@@ -109,6 +112,7 @@ pub(super) async fn run(
             .await;
         }
     };
+
     let act = Act::Block {
         merchant: acting.merchant(chain).await?,
         buyer,

@@ -114,6 +114,7 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
         (_, Some(shop)) => Scope::Account(shop.account(chain).await?),
         _ => Scope::Everything,
     };
+
     let destination = match args.bucket {
         Some(text) => {
             let path = format!("{}/", text.trim_end_matches('/'));
@@ -126,6 +127,7 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
         }
         None => Destination::Directory(args.dir.unwrap_or_default()),
     };
+
     let exported = wmall_data::export(chain, scope, &destination, args.from)
         .await
         .map_err(|failed| match failed {
@@ -175,7 +177,7 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
     })
 }
 
-/// Returns a result, after a warning if its inputs are incomplete.
+/// Unwraps the result of an analysis, and warns if older activity was left out of it.
 fn noted<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
     if let Some(at_ms) = cut_ms {
         context.confirm(format!(
@@ -188,12 +190,14 @@ fn noted<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
 
 async fn forecast(context: &Context, of: Insights<'_>) -> Outcome {
     let decimals = of.chain.points(&of.merchant).await?.decimals;
+
     context
         .format
         .print(&noted(context, of.forecast().await?), |found| {
             if found.days.is_empty() {
                 return "a forecast needs seven whole days of history".into();
             }
+
             let rows = found.days.iter().map(|day| {
                 vec![
                     format!("{:.10}", time(day.day_ms)),
@@ -207,6 +211,7 @@ async fn forecast(context: &Context, of: Insights<'_>) -> Outcome {
                 ),
                 None => "not known yet".into(),
             };
+
             format!("{}\n\nerror: {error}", table(&["day", "points"], rows))
         })
 }
@@ -217,6 +222,7 @@ async fn alerts(context: &Context, of: Insights<'_>) -> Outcome {
         Err(ChainError::NotFound(_)) => 0,
         found => found?.decimals,
     };
+
     let row = |alert: &Alert| {
         let [value, usual] = [alert.value, alert.usual]
             .map(|units| show_amount(units, alert.kind.decimals(decimals)));
@@ -244,6 +250,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
         })
     };
     let purchases = async |shop| Outcome::Ok(noted(context, of(shop).await?.purchases().await?));
+
     match command {
         DataCommand::Export(args) => export(context, chain, args).await,
         DataCommand::Segments(shop) => {
@@ -256,6 +263,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     point(one.spent),
                 ]
             };
+
             context.format.print(&all, |all| {
                 table(
                     &["segment", "customers", "orders", "spent"],
@@ -266,6 +274,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
         DataCommand::Customers { shop, segment } => {
             let mut all = wmall_data::scores(&purchases(shop).await?, now_ms());
             all.retain(|one| segment.is_none_or(|segment| segment == one.segment));
+
             let row = |one: &CustomerScore| {
                 let scores = format!("{} {} {}", one.recency, one.frequency, one.value);
                 vec![
@@ -277,6 +286,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                     name_of(one.segment),
                 ]
             };
+
             context.format.print(&all, |all| {
                 table(
                     &["customer", "days", "orders", "spent", "r f v", "segment"],
@@ -315,6 +325,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
         DataCommand::Alerts(shop) => alerts(context, of(shop).await?).await,
         DataCommand::Together { product } => {
             let merchant = offer(chain, product).await?.product.merchant;
+
             let mut all = Vec::new();
             for id in BoughtTogether::new(noted(
                 context,
@@ -324,6 +335,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
             {
                 all.push(offer(chain, id).await?);
             }
+
             context.format.print(&all, |all| offers(all))
         }
         DataCommand::Report(command) => providers::run(context, chain, command).await,

@@ -1,4 +1,4 @@
-//! `wmall mall inventory`.
+//! `wmall mall inventory`: records and lists a shop's stock by location.
 
 use wmall_chain_runtime::mall::{Act, LocalStock, MAX_BATCH, Movement, Query, StockRecord, Units};
 
@@ -85,6 +85,7 @@ async fn list(
                 .flat_map(|offer| offer.product.skus),
         );
     }
+
     let mut listing = Listing::new(
         context.format,
         &["sku", "location", "available", "reserved", "sold"],
@@ -96,6 +97,7 @@ async fn list(
                 skus: some.into(),
             })
             .await?;
+
         listing.page(
             &page,
             |LocalStock {
@@ -112,11 +114,13 @@ async fn list(
             },
         )?;
     }
+
     listing.end()
 }
 
 fn row(record: &StockRecord) -> Vec<String> {
     const SHOWN: usize = 8;
+
     let kind = match &record.movement {
         Movement::MoveTo(to) => format!("move to {}", place(to)),
         other => name_of(other),
@@ -132,6 +136,7 @@ fn row(record: &StockRecord) -> Vec<String> {
     let lines =
         Vec::from_iter(lines.chain(record.lines.get(SHOWN).map(|_| "more with -o json".into())))
             .join(", ");
+
     vec![
         time(record.at_ms),
         kind,
@@ -173,6 +178,7 @@ pub(super) async fn run(
                     })
                     .await?)
             };
+
             return Listing::new(
                 context.format,
                 &["time", "kind", "location", "reference", "by", "units"],
@@ -181,6 +187,7 @@ pub(super) async fn run(
             .await;
         }
     };
+
     let act = Act::Inventory {
         merchant: acting.merchant(chain).await?,
         location,

@@ -1,4 +1,4 @@
-//! `wmall message`.
+//! `wmall message`: sends and reads encrypted messages through the mailbox service.
 
 use wmall_chain_api::AddressSecret;
 use wmall_mail::{Letter, Letters, MAX_TEXT, Mailbox, Relation, ServiceUrl, Thread};
@@ -42,7 +42,8 @@ pub(crate) struct StaffArgs {
 }
 
 impl StaffArgs {
-    /// Returns the mailbox's owner. With an address secret, an order implies its shop.
+    /// Returns the account whose mailbox to use. Given an address secret and an order but no
+    /// `--merchant`, that is the order's shop, unless `key` is the buyer's.
     async fn account(
         &self,
         chain: &ChainClient,
@@ -59,6 +60,7 @@ impl StaffArgs {
                 order.merchant
             });
         }
+
         merchant_of(chain, self.merchant.as_ref(), Some(key)).await
     }
 }
@@ -179,7 +181,8 @@ async fn thread(
     })
 }
 
-/// The text is indented, so that it cannot pass for another message's heading.
+/// Formats a message. Its text is indented, so that a sender cannot forge the heading of another
+/// message.
 fn show(letter: &Letter) -> String {
     let order = letter
         .order
@@ -199,6 +202,7 @@ fn show(letter: &Letter) -> String {
         "(sealed to another key; staff need the --address-secret of that time)\n".into(),
         |text| String::from_iter(printable_lines(text).map(|line| format!("    {line}\n"))),
     );
+
     format!(
         "{}{order}{warning}\nfrom {}{author}\nto   {}\n{text}",
         time(letter.sent_ms),
@@ -223,6 +227,7 @@ async fn list(
             break;
         }
     }
+
     all.truncate(limit);
     context.format.print(&all, |all| {
         if all.is_empty() {
@@ -239,6 +244,7 @@ pub(crate) async fn run(
     command: MessageCommand,
 ) -> Outcome {
     use MessageCommand::{Block, Contacts, Disclose, Follow, Followers, Ls, Register, Reset, Send};
+
     let owner = match &command {
         Register(args) => {
             return execute(context, chain, Mailbox::registration(&args.key()?), args).await;
@@ -250,6 +256,7 @@ pub(crate) async fn run(
         | Followers(owner) => owner,
         Follow(args) | Block(args) | Reset(args) => &args.owner,
     };
+
     let key = load(&owner.sign.key)?;
     let mut mailbox = Mailbox::new(owner.mailbox.required()?, chain, &key);
     if let Ls { staff, .. } | Disclose { staff, .. } = &command {
@@ -264,12 +271,14 @@ pub(crate) async fn run(
             mailbox = mailbox.for_shop(account, load_secret(Some(file))?.as_ref());
         }
     }
+
     let relate = async |args: &RelateArgs, relation, done: &str| {
         let other = args.account.account(chain).await?;
         mailbox.relate(other, relation).await?;
         context.confirm(format!("you {done} {}", other.address()));
         Ok(())
     };
+
     match &command {
         Register(_) => Ok(()),
         Send {
@@ -288,6 +297,7 @@ pub(crate) async fn run(
             let thread = thread(chain, to.as_ref(), *order)
                 .await?
                 .ok_or_else(|| Failure::usage("give --to or --order"))?;
+
             let envelope = mailbox.seal(thread, &text).await?;
             mailbox.send(&envelope).await?;
             context.format.print(&Sent { id: envelope.id() }, |sent| {

@@ -249,6 +249,7 @@ fn describe(
             ),
         ),
     ];
+
     if let Some(charges) = charges {
         let method = format!("{} {}", name_of(charges.fulfilment), charges.method);
         all.push((
@@ -263,6 +264,7 @@ fn describe(
             )
         }));
     }
+
     all.extend(order.deadline_ms.map(|at_ms| {
         (
             "deadline",
@@ -281,6 +283,7 @@ fn describe(
             format!("{proceeds} to the merchant, {fee} as the fee, {commission} as commission"),
         )
     }));
+
     let line = |line: &Line| {
         let counts = [line.quantity, line.returning, line.returned].map(|units| units.to_string());
         let return_by = order
@@ -298,6 +301,7 @@ fn describe(
         ]
         .concat()
     };
+
     let history = order.history.iter().map(|change| {
         vec![
             time(change.at_ms),
@@ -317,6 +321,7 @@ fn describe(
         ],
         lines.iter().map(line),
     );
+
     format!(
         "{}\n{lines}\n\n{}",
         fields(all),
@@ -324,7 +329,7 @@ fn describe(
     )
 }
 
-/// An order with the refunds that followed its closing.
+/// An order, with any refunds made after it closed.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ShownOrder {
     #[serde(flatten)]
@@ -379,6 +384,7 @@ async fn list(
         },
         _ => Query::Disputes { from: 0 },
     };
+
     let mut listing = Listing::new(
         context.format,
         &["order", "placed", "state", "total", "refunded", "deadline"],
@@ -386,6 +392,7 @@ async fn list(
     while limit > 0 {
         let mut page: Vec<Order> = chain.mall(query.clone()).await?;
         page.truncate(limit);
+
         listing.page(&page, |order| {
             let [placed, deadline] = [
                 order.history.first().map(|first| first.at_ms),
@@ -401,16 +408,19 @@ async fn list(
                 deadline,
             ]
         })?;
+
+        // A page that is not full is the last.
         let Some(last) = page.get(PAGE_SIZE - 1) else {
             break;
         };
         limit -= page.len();
         query = query.after(last.id);
     }
+
     listing.end()
 }
 
-/// Returns the service and the key that signs in, unless the command uses the store directly.
+/// Loads the key that signs in to the mailbox service, if `--mailbox` is given.
 fn through(mailbox: MailboxArgs, key: Option<&Path>) -> Outcome<Through> {
     let key =
         key.ok_or_else(|| Failure::usage("the mailbox needs a key to sign in").hint("pass --key"));
@@ -420,6 +430,8 @@ fn through(mailbox: MailboxArgs, key: Option<&Path>) -> Outcome<Through> {
         .transpose()
 }
 
+/// The mailbox service and the key that signs in to it. `None` means that the command uses the
+/// store directly.
 type Through = Option<(wmall_mail::ServiceUrl, KeyFile)>;
 
 async fn address(
@@ -439,6 +451,7 @@ async fn address(
         )
         .hint("run `wmall order ship` when you hand it over or perform it"));
     }
+
     let sealed = match &through {
         Some((service, key)) => Mailbox::new(service, chain, key).address(&order).await?,
         None => context.connect().await?.sealed_address(&order).await?,
@@ -455,6 +468,7 @@ async fn address(
             Failure::check("not_found", format!("the address of order {id} {why}"))
                 .hint("if the order is not shipped yet, reject it")
         })?;
+
     context.format.print(&Address { address }, |found| {
         Vec::from_iter(printable_lines(&found.address)).join("\n")
     })
@@ -468,6 +482,7 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Throug
         ))
         .hint("ship, reject or cancel the order first"));
     }
+
     let was_stored = match &order.delivery {
         Some(_) if let Some((service, key)) = &through => {
             Mailbox::new(service, chain, key).forget_address(id).await?
@@ -481,6 +496,7 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Throug
         }
         None => false,
     };
+
     context.confirm(format!(
         "the address of order {id} {}",
         if was_stored {
@@ -492,7 +508,8 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Throug
     Ok(())
 }
 
-/// Returns the action for `order refund`. The steps of an order also work before protocol 5.
+/// Returns the action for `order refund`. Uses `Act::Update` where possible, because `Act::Refund`
+/// needs protocol 5.
 async fn refund_action(
     chain: &ChainClient,
     order: u64,
@@ -580,6 +597,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
                     since_ms,
                 })
                 .await?;
+
             let row = |one: &OrderNotice| {
                 vec![
                     time(one.at_ms),
@@ -637,6 +655,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
         OrderCommand::Close(args) => (args, Step::Close),
         OrderCommand::Rate { args, sku, stars } => (args, Step::Rate { sku, stars }),
     };
+
     execute(
         context,
         chain,

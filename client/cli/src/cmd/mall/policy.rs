@@ -1,4 +1,5 @@
-//! `wmall mall policy`. Each change reads the proven policy, and sends it back.
+//! `wmall mall policy`. Each change reads the shop's policy with a proof, edits it, and submits the
+//! whole policy.
 
 use wmall_chain_runtime::credentials::PurposeId;
 use wmall_chain_runtime::mall::{Act, DeliveryMethod, Policy, Verification};
@@ -100,6 +101,7 @@ pub(crate) enum PolicyCommand {
     },
 }
 
+/// Formats a stock location. The empty name stands for the main stock.
 pub(super) fn place(location: &str) -> String {
     if location.is_empty() {
         "(main)".into()
@@ -153,12 +155,14 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
                 .flatten()
                 .map(|value| format!(", as {value:?}")),
         );
+
         buyers = format!(
             "holders certified by {issuer}{values}, {how} the purpose {:?} of {owner}; nobody after {}",
             purpose.name,
             time(terms.until_ms)
         );
     }
+
     context.format.print(
         &ShownPolicy { policy, rules },
         |ShownPolicy {
@@ -209,6 +213,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
                     ),
                 ),
             ]);
+
             let row = |one: &DeliveryMethod| {
                 let kind = if one.is_pickup { "pickup" } else { "shipping" };
                 vec![
@@ -239,6 +244,7 @@ fn remove_from<T>(all: &mut Vec<T>, is_it: impl Fn(&T) -> bool) -> Outcome {
 
 pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyCommand) -> Outcome {
     use PolicyCommand::{Delivery, Location, Rules, SecondLevel, Show, Verify};
+
     let acting = match &command {
         Show { merchant } => return show(context, chain, merchant).await,
         Rules {
@@ -253,6 +259,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                 only_invited_referrers: only_invited_referrers
                     .unwrap_or(known.only_invited_referrers),
             };
+
             return execute(
                 context,
                 chain,
@@ -266,8 +273,10 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
         | Verify { acting, .. }
         | SecondLevel { acting, .. } => acting,
     };
+
     let merchant = acting.merchant(chain).await?;
     let mut policy = chain.shop_policy(&merchant).await?;
+
     match command {
         Delivery {
             ref name,
@@ -297,6 +306,9 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                 free_from: free_from.or(known.free_from),
                 location: location.clone().unwrap_or(known.location),
             });
+
+            // The first method is the default. With `--default`, this stable sort moves the named
+            // method to the front.
             policy
                 .methods
                 .sort_by_key(|method| default && method.name != *name);
@@ -326,6 +338,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                     .filter(|known| known.is_anonymous)
             };
             let before = pseudonyms(&policy);
+
             policy.verification = purpose.clone().map(|name| Verification {
                 purpose: PurposeId {
                     owner: merchant,
@@ -333,6 +346,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
                 },
                 is_anonymous: anonymous,
             });
+
             if pseudonyms(&policy) != before {
                 context.confirm(
                     "warning: buyers get new identities, so blocks and limits per buyer start again",
@@ -342,6 +356,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
         SecondLevel { percent, .. } => policy.second_level_bps = percent,
         Show { .. } | Rules { .. } | Location { .. } => {}
     }
+
     execute(
         context,
         chain,

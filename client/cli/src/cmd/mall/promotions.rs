@@ -55,6 +55,8 @@ pub(crate) struct CouponArgs {
 }
 
 impl CouponArgs {
+    /// Applies the given options over the existing coupon's terms. Returns `None` if the result
+    /// lacks a discount or an expiry time.
     fn apply(&self, known: Option<&Coupon>) -> Option<Coupon> {
         let known = known.filter(|_| !self.reset);
         Some(Coupon {
@@ -110,6 +112,7 @@ pub(super) async fn sale(context: &Context, chain: &ChainClient, args: SaleArgs)
                 sale: None,
             });
         };
+
         let (sku, price) = text
             .rsplit_once('=')
             .ok_or("write a SKU and its price, such as MUG=9.90")?;
@@ -123,12 +126,14 @@ pub(super) async fn sale(context: &Context, chain: &ChainClient, args: SaleArgs)
             }),
         })
     };
+
     let markdowns = args
         .prices
         .into_iter()
         .map(markdown)
         .collect::<Result<_, String>>()
         .map_err(Failure::usage)?;
+
     let act = Act::SetSales {
         merchant: args.acting.merchant(chain).await?,
         markdowns,
@@ -145,6 +150,7 @@ fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
         time(coupon.from_ms)
     };
     let discount = Part::from(coupon.discount).to_string();
+
     vec![
         printable(&coupon.code),
         discount,
@@ -171,6 +177,7 @@ pub(super) async fn coupon(
                     code: args.code.clone(),
                 })
                 .await?;
+
             let coupon = args
                 .apply(known.map(|known| known.coupon).as_ref())
                 .ok_or_else(|| {
@@ -196,6 +203,7 @@ pub(super) async fn coupon(
                     })
                     .await?)
             };
+
             let columns = &[
                 "code",
                 "discount",
@@ -211,5 +219,6 @@ pub(super) async fn coupon(
                 .await;
         }
     };
+
     execute(context, chain, act.body(), &acting.execute).await
 }

@@ -96,6 +96,7 @@ pub(crate) enum ProviderCommand {
 }
 
 impl WhichReport {
+    /// Returns the id of the selected report, which is the end of its period.
     async fn until_ms(&self, chain: &ChainClient, member: AccountId) -> Outcome<u64> {
         let all: Vec<ProviderReport> = chain
             .mall(Query::ProviderReports {
@@ -104,6 +105,7 @@ impl WhichReport {
                 at_ms: now_ms(),
             })
             .await?;
+
         self.id
             .or(all.first().map(|newest| newest.until_ms))
             .ok_or_else(|| {
@@ -138,6 +140,7 @@ async fn show(
         )
         .hint("run `wmall data report buy`")
     })?;
+
     let name = |name: &Option<String>, level| {
         printable(
             name.as_deref()
@@ -152,6 +155,7 @@ async fn show(
             point(row.sales),
         ]
     };
+
     context.confirm("note: figures are rounded, and groups of fewer than 20 buyers are left out");
     context.format.print(&rows, |all| {
         table(
@@ -206,6 +210,7 @@ pub(super) async fn run(
                     at_ms: now_ms(),
                 })
                 .await?;
+
             let row = |one: &ProviderReport| {
                 vec![
                     one.until_ms.to_string(),
@@ -252,6 +257,7 @@ pub(super) async fn run(
                 .find(|one| one.account == provider)
                 .map_or(0, |one| one.prices.of(detail));
             let until_ms = which.until_ms(chain, member).await?;
+
             (
                 Act::BuyProviderReport {
                     member,
@@ -264,5 +270,6 @@ pub(super) async fn run(
             )
         }
     };
+
     execute(context, chain, act.body(), &args).await
 }

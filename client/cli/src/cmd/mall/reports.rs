@@ -1,4 +1,4 @@
-//! A shop's own sales, and the market reports.
+//! `wmall mall sales` and `wmall mall report`: a shop's own sales, and the market reports.
 
 use wmall_chain_runtime::mall::{Act, Group, Query, Report};
 use wmall_till::{Day, Grouping, SalesReport, SalesRow};
@@ -57,8 +57,10 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
             Failure::usage("the first day is after the last one").hint("correct --from or --to")
         );
     }
+
     let report =
         SalesReport::read(chain, args.merchant.account(chain).await?, days, args.by).await?;
+
     if let Some(file) = &args.out {
         replace(
             file,
@@ -68,6 +70,7 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
         )?;
         context.confirm(format!("saved {}", file.display()));
     }
+
     context.format.print(
         &report,
         |SalesReport {
@@ -88,6 +91,7 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
                 ]
                 .concat()
             };
+
             let amounts = [
                 ("sales", sales),
                 ("refunds", refunds),
@@ -98,6 +102,7 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
             let totals = [("orders", orders.to_string())]
                 .into_iter()
                 .chain(amounts.map(|(name, units)| (name, point(*units))));
+
             format!(
                 "{}\n\n{}",
                 table(
@@ -112,6 +117,8 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
     )
 }
 
+/// Returns the market report with this id, or the newest if `id` is `None`. A report's id is its
+/// `until_ms`.
 async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> Outcome<Report> {
     let all: Vec<Report> = chain
         .mall(Query::Reports {
@@ -119,6 +126,7 @@ async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> O
             at_ms: id.unwrap_or(u64::MAX).min(now_ms()),
         })
         .await?;
+
     all.into_iter().find(|report| id.is_none_or(|id| id == report.until_ms)).ok_or_else(|| {
         Failure::check("not_found", "there is no such report").hint(
             "a report appears after a period in which a category had 20 buyers; see `wmall mall report ls`",
@@ -150,6 +158,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                     },
                 ]
             };
+
             let all: Vec<Report> = chain.mall(query).await?;
             context.format.print(&all, |all| {
                 table(&["id", "from", "until", "price"], all.iter().map(row))
@@ -162,6 +171,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                 price: limit,
                 ..
             } = offered(chain, merchant, id).await?;
+
             execute(
                 context,
                 chain,
@@ -184,6 +194,7 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportC
                 Failure::check("not_found", "the merchant has not bought this report")
                     .hint(format!("run `wmall mall report buy {until_ms}`"))
             })?;
+
             let row = |Group {
                            category,
                            buyers,

@@ -163,11 +163,13 @@ pub(crate) enum MallCommand {
     Rating(RatingArgs),
 }
 
-/// Rejects a bucket that does not exist. A merchant without access to the store cannot check, and may go on.
+/// Checks that the address bucket exists, and warns if it keeps deleted objects. The check is
+/// skipped if the merchant has no access to the store.
 async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
     let Ok(store) = context.connect().await else {
         return Ok(());
     };
+
     match store.bucket(name.clone()).await {
         Err(missing) if missing.code() == ErrorCode::NotFound => {
             let hint = format!("create it with `wmall bucket create {name} --undelete 0s`");
@@ -178,6 +180,7 @@ async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
         ),
         _ => {}
     }
+
     Ok(())
 }
 
@@ -186,6 +189,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
     if let Some(bucket) = &args.address_bucket {
         check_bucket(context, bucket).await?;
     }
+
     let merchant = key.account();
     let known = chain
         .table_entry(&SHOPS, &merchant)
@@ -199,6 +203,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
     let (address_bucket, referral_bps, earn) = known
         .map(|old| (old.address_bucket, old.referral_bps, old.earn))
         .unwrap_or_default();
+
     let terms = Terms {
         address_key: kept_key.unwrap_or_else(|| AddressSecret::of(&key).public()),
         address_bucket: args
@@ -225,6 +230,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
             )
         }
     };
+
     let required = chain.parameter(&STAKE).await?;
     let state = match (shop.is_open, required.saturating_sub(shop.stake)) {
         (false, _) => "closed".into(),
@@ -236,6 +242,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
             )
         }
     };
+
     context.format.print(
         &shop,
         |Shop {
@@ -278,6 +285,7 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
         MallCommand::Secret { out, sign } => {
             let saved = AddressSecret::of(&load(&sign.key)?).save(&out);
             saved.map_err(|error| Failure::local("cannot save the address secret", &error))?;
+
             context.confirm(format!(
                 "saved {}; whoever has it can read your buyers' addresses",
                 out.display()
@@ -297,6 +305,7 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
                 .or(remove.map(StockChange::Remove));
             let chain = chain()?;
             let change = change.unwrap_or(StockChange::Set(set.unwrap_or(0)));
+
             let act = Act::Stock {
                 merchant: acting.merchant(&chain).await?,
                 sku,

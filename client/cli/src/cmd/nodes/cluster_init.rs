@@ -66,12 +66,14 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
         } => (dir, metadata, data, disk_bytes),
         ClusterCommand::Issue(args) => return issue(&args),
     };
+
     if !matches!(metadata.len(), 1 | 3 | 5) {
         return Err(Failure::usage(format!(
             "{} metadata nodes were given, but a cluster needs 1, 3 or 5",
             metadata.len()
         )));
     }
+
     let mut nodes = Vec::new();
     for (i, text) in metadata.iter().enumerate() {
         let MetadataAddress { name, address } = text.clone();
@@ -87,6 +89,7 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
             ops: None,
         });
     }
+
     for text in &data {
         let malformed = || Failure::usage(format!("{text:?} is not NAME=HOST:PORT@ZONE"));
         let (node, zone) = text.rsplit_once('@').ok_or_else(malformed)?;
@@ -99,6 +102,7 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
             ops: None,
         });
     }
+
     let join = |node: &NodePlan| match &node.kind {
         NodeKind::MetadataNode { join, .. } => Some(join.clone()),
         NodeKind::DataNode { .. }
@@ -121,11 +125,13 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
             ));
         }
     }
+
     let settings = Settings {
         max_bytes: disk_bytes,
         ..Settings::default()
     };
     let layout = write_cluster(&dir, &nodes, &settings)?;
+
     let folder = layout.root().display();
     line(&format!(
         "{folder}/ca            the certificate authority: keep it off the nodes\n{folder}/nodes/NAME    \
@@ -160,6 +166,7 @@ fn keep_earlier_keys(identity: &std::path::Path) -> Result<(), Failure> {
             &crate::cmd::files::read(&identity.join(name))?,
         )?;
     }
+
     if kept.exists() {
         eprintln!("the earlier identity is kept in {}", kept.display());
     }
@@ -171,6 +178,7 @@ fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
     let failed = |e| Failure::local("cannot issue the certificate", &e);
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);
+
     keep_earlier_keys(&args.out)?;
     issuer
         .issue(&args.out, role, &args.name, args.lifetime)
@@ -179,5 +187,6 @@ fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
         let (certificate, key) = issuer.to_pem();
         Issuer::save(&args.out, &certificate, &key).map_err(failed)?;
     }
+
     line(&format!("{}: {role} {}", args.out.display(), args.name))
 }
