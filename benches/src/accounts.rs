@@ -71,7 +71,7 @@ async fn create(devnet: &Devnet, numbers: Range<u64>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the rate of transfers to random ones among the first `created` accounts.
+/// Returns the rate of transfers to payees chosen at random from the first `created` accounts.
 async fn rate_among(devnet: &Devnet, created: u64) -> Result<f64> {
     let mut rates = Vec::new();
     for _ in 0..RUNS {
@@ -112,9 +112,10 @@ pub(crate) async fn run(devnet: &mut Devnet, binary: &Path, report: &mut Report)
     );
 
     let end = wait_until_archived(devnet).await?;
-    // The command only warns if it cannot check the invariants.
+    // Check the invariants directly, because `chain audit` only warns if it cannot check them.
     let broken = connect(validators(devnet)[0].1).await?.invariants().await?;
     ensure!(broken.is_none(), "an invariant is broken: {broken:?}");
+
     let config = devnet.layout().client().display().to_string();
     let started = Instant::now();
     let (peak, _) = memory::watched(binary, &["--config", &config, "chain", "audit"])?;

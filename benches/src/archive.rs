@@ -41,6 +41,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
+
     let client = connect(validators(devnet)[0].1).await?;
     let mut took = Vec::new();
     let begun = Instant::now();
@@ -50,11 +51,13 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
         took.push(started.elapsed());
     }
     let blocks = Calls::of(took, begun.elapsed());
+
     let store = devnet.connect().await?;
     let file = store
         .put(&mut &[7u8; 64 << 10][..], &PutOptions::default())
         .await?
         .id;
+
     let mut took = Vec::new();
     let begun = Instant::now();
     for _ in 0..READS {
@@ -65,6 +68,7 @@ async fn read_archived(devnet: &Devnet, report: &mut Report) -> Result<()> {
     }
     let gets = Calls::of(took, begun.elapsed());
     store.close().await;
+
     report.rate(
         "sequential reads of archived blocks by height",
         &blocks,
@@ -79,6 +83,7 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     let store = devnet.connect().await?;
     let genesis = genesis_of(devnet)?;
     let sections = wmall_chain_api::GenesisFiles::new(&genesis_directory(devnet)?).sections()?;
+
     let mut blocks = Vec::new();
     for name in segments(&store, chain).await? {
         let mut bytes = Vec::new();
@@ -93,6 +98,7 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
         }
     }
     store.close().await;
+
     let rate = |checks| {
         let (count, took) = wmall_chain::execute_blocks(&genesis, &sections, &blocks, checks)
             .map_err(|e| anyhow!(e))?;
@@ -100,6 +106,7 @@ async fn execute_segments(devnet: &Devnet, chain: &ChainId, report: &mut Report)
     };
     let alone = rate(false)?;
     let checked = rate(true)?;
+
     let beside = format!("with signature verification: {checked:.0}/s");
     report.plain(
         "execution of archived records, one core",
@@ -122,14 +129,16 @@ async fn rate(folder: &Path, binary: &Path, is_archived: bool, work: Load) -> Re
     if !is_archived {
         options.settings.segment_blocks = 0;
     }
+
     let devnet = Devnet::up(folder, binary, &options).await?;
     let outcome = load(&devnet, &chain_of(&devnet)?, work).await;
     devnet.down()?;
     Ok(outcome?.rate)
 }
 
-/// Runs the `archive` benchmark. `devnet` seals a segment and takes a snapshot every 50 blocks, so that there
-/// are some to read. That affects throughput, which is therefore measured on separate chains.
+/// Runs the `archive` benchmark. `devnet` seals a segment and takes a snapshot every 50 blocks, so
+/// that the archive has files to read. These short intervals affect throughput, which is therefore
+/// measured on separate chains.
 pub(crate) async fn run(
     devnet: &mut Devnet,
     folder: &Path,
@@ -143,6 +152,7 @@ pub(crate) async fn run(
         count: transactions,
         bytes: RECORD,
     };
+
     let stop = Arc::new(AtomicBool::new(false));
     let behind = Arc::new(AtomicU64::new(0));
     let watching = tokio::spawn({
@@ -163,6 +173,7 @@ pub(crate) async fn run(
             anyhow::Ok(())
         }
     });
+
     let begun = Instant::now();
     while begun.elapsed().as_secs() < env_or("WMALL_SECONDS", 1) {
         load(devnet, &chain, work).await?;
@@ -173,6 +184,7 @@ pub(crate) async fn run(
     );
     stop.store(true, Ordering::Relaxed);
     watching.await??;
+
     let started = Instant::now();
     let end = wait_until_archived(devnet).await?;
     let rest = format!(
@@ -184,6 +196,7 @@ pub(crate) async fn run(
     read_archived(devnet, report).await?;
     prove_segments(devnet, folder, report).await?;
     execute_segments(devnet, &chain, report).await?;
+
     let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("archive holds {end} blocks and their latest snapshot");
     report.plain(
@@ -199,6 +212,7 @@ pub(crate) async fn run(
         archived.push(rate(&folder.join("with"), binary, true, work).await?);
         alone.push(rate(&folder.join("without"), binary, false, work).await?);
     }
+
     let archived = median(archived);
     let alone = median(alone);
     let figure = format!("{archived:.0}/s");

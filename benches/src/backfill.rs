@@ -37,7 +37,9 @@ pub(crate) struct Backfill {
     pub(crate) bytes: u64,
     /// Backfill rate on an otherwise idle cluster, in bytes per second.
     pub(crate) rate: f64,
+    /// Gets while no backfill is running.
     pub(crate) before: Calls,
+    /// Gets during a backfill.
     pub(crate) during: Calls,
 }
 
@@ -128,10 +130,12 @@ pub(crate) async fn gets(
             anyhow::Ok(times)
         });
     }
+
     let mut times = Vec::new();
     while let Some(done) = running.join_next().await {
         times.extend(done??);
     }
+
     times.sort_unstable();
     let at = |percent: usize| times[(times.len() - 1) * percent / 100];
     anyhow::ensure!(
@@ -139,6 +143,7 @@ pub(crate) async fn gets(
         "{} gets are too few for a p99",
         times.len()
     );
+
     let per_second = times.len() as f64 / begun.elapsed().as_secs_f64();
     Ok(Calls {
         per_second,
@@ -162,6 +167,7 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
         .put(&mut Generated::new(600, LAST / 3), &options)
         .await?;
     let files = put_small(&store).await?;
+
     let status = wait(&store, "full redundancy", is_fully_redundant).await?;
     let node = status
         .nodes
@@ -169,6 +175,7 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
         .find(|n| n.name.as_str() == "data-1")
         .context("node data-1 is missing")?;
     let bytes = node.disks.iter().map(|d| d.used_bytes).sum();
+
     devnet.kill("data-1")?;
     wait(&store, "the backfill to start", |s| s.repair.moving > 0).await?;
     let begun = Instant::now();
@@ -177,15 +184,18 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     })
     .await?;
     let rate = bytes as f64 / begun.elapsed().as_secs_f64();
+
     // Measure read latency before a second node is killed, and during its backfill.
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
+
     let again = readers(devnet).await?;
     devnet.kill("data-2")?;
     wait(&store, "the second backfill to start", |s| {
         s.repair.moving > 0
     })
     .await?;
+
     let ending = async {
         let end = wait(&store, "the second backfill to finish", |s| {
             slots(s, "data-2") == 0 && is_fully_redundant(s)
@@ -197,6 +207,7 @@ pub(crate) async fn run(devnet: &mut Devnet) -> Result<Backfill> {
     let (during, ended) = tokio::join!(gets(again, &files, (MEASURED, &over)), ending);
     let during = during?;
     ended?;
+
     store.close().await;
     Ok(Backfill {
         bytes,

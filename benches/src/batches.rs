@@ -19,6 +19,7 @@ const FILES: usize = 20_000;
 
 pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) -> Result<()> {
     let client = devnet.connect().await?;
+
     // The systems take turns, so that a change in the machine's speed affects both.
     let mut rates: [Vec<[f64; 2]>; 3] = Default::default();
     for run in 0..RUNS {
@@ -26,6 +27,7 @@ pub(crate) async fn run(devnet: &Devnet, directory: &Path, report: &mut Report) 
         rates[1].push(streams(&client, bucket(&client, format!("streams-{run}")).await?).await?);
         rates[2].push(tasks(&client, bucket(&client, format!("tasks-{run}")).await?).await?);
     }
+
     let [reference, streams, tasks] =
         rates.map(|runs| [0, 1].map(|i| median(runs.iter().map(|run| run[i]).collect())));
     for (i, (verb, wanted)) in [("put", 1.5), ("get", 1.0)].into_iter().enumerate() {
@@ -67,18 +69,21 @@ async fn streams(client: &Client, bucket: BucketName) -> Result<[f64; 2]> {
         };
         (options, small::content(&format!("{bucket}/{name}")))
     };
+
     let begun = Instant::now();
     let mut results = client.put_many(stream::iter(&names).map(file));
     while let Some(result) = results.next().await {
         result?;
     }
     let puts = begun.elapsed();
+
     let begun = Instant::now();
     let mut downloads = client
         .get_many(stream::iter(&names).map(|name| Source::Object(bucket.clone(), name.clone())));
     while let Some(download) = downloads.next().await {
         small::read(download?).await?;
     }
+
     Ok([puts, begun.elapsed()].map(|time| FILES as f64 / time.as_secs_f64()))
 }
 

@@ -1,4 +1,4 @@
-//! Allowances and scheduled actions, on four validators.
+//! Benchmarks allowances and scheduled actions on four validators.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -22,14 +22,17 @@ const CONNECTIONS: usize = 16;
 /// Transactions of each account in one measurement of transfers.
 const ROUNDS: usize = 15;
 const ORDERS: usize = 100_000;
-/// Longer than it takes to place all orders.
+/// Seconds after which an unaccepted order expires. Must be longer than it takes to place all
+/// orders.
 const ACCEPT_S: u64 = 120;
 pub(crate) const POINT: AssetId = AssetId(1);
 
+/// A devnet with four validators, one merchant and `ACCOUNTS` funded accounts.
 pub(crate) struct Net {
     pub(crate) devnet: Devnet,
     pub(crate) chain: ChainClient,
     keys: Vec<KeyFile>,
+    /// The next nonce, which is the same for all accounts in `keys`.
     nonce: u64,
 }
 
@@ -46,6 +49,7 @@ impl Net {
         options.settings.segment_blocks = 0;
         options.settings.merchants = 1;
         options.settings.protocol = protocol;
+
         let devnet = Devnet::up(directory, binary, &options).await?;
         let chain = Self::client(&devnet)?;
         let keys = (0..ACCOUNTS)
@@ -57,6 +61,7 @@ impl Net {
             keys,
             nonce: 0,
         };
+
         for some in net.keys.chunks(assets::MAX_OUTPUTS) {
             net.as_shop(
                 assets::Act::Transfer {
@@ -81,6 +86,7 @@ impl Net {
         Ok(KeyFile::load(&self.devnet.layout().key(name))?)
     }
 
+    /// Runs a transaction signed by the devnet's merchant.
     pub(crate) async fn as_shop(&self, body: Body) -> Result<()> {
         Ok(self
             .chain
@@ -98,6 +104,7 @@ impl Net {
             .iter()
             .map(|validator| validator.key)
             .collect();
+
         for (lane, act) in (14..).zip([
             council::Act::ModuleParameters(vec![(name.into(), value)]),
             council::Act::Membership {
@@ -112,6 +119,7 @@ impl Net {
                 "cannot set {name}"
             );
         }
+
         tokio::time::sleep(Duration::from_secs(3)).await;
         Ok(())
     }
@@ -125,6 +133,7 @@ impl Net {
         let id = self.chain.genesis().id();
         let nonces = self.nonce..self.nonce + rounds as u64;
         self.nonce = nonces.end;
+
         let call = |own: &[KeyFile], nonce| {
             Vec::from_iter(
                 own.iter()
@@ -139,6 +148,7 @@ impl Net {
                 .chunks(ACCOUNTS / CONNECTIONS)
                 .map(|own| Vec::from_iter(nonces.clone().map(|nonce| call(own, nonce)))),
         );
+
         let started = Instant::now();
         let mut writers = JoinSet::new();
         for ((_, address), calls) in validators(&self.devnet).into_iter().cycle().zip(all) {
@@ -146,6 +156,7 @@ impl Net {
                 let client = connect(address).await?;
                 let last = calls.last().cloned().unwrap_or_default();
                 submit(&client, calls).await?;
+
                 for sent in last.iter().rev().step_by(20) {
                     let code = client
                         .wait(Transaction::read(&sent.0)?.1.into(), Stage::Ordered, 60_000)
@@ -156,6 +167,7 @@ impl Net {
                 Ok(())
             });
         }
+
         writers
             .join_all()
             .await
@@ -164,6 +176,7 @@ impl Net {
         Ok((rounds * ACCOUNTS) as f64 / started.elapsed().as_secs_f64())
     }
 
+    /// Returns the rate of plain transfers.
     pub(crate) async fn transfers(&mut self) -> Result<f64> {
         self.send(ROUNDS, |to, _| {
             assets::Act::Transfer {
@@ -175,7 +188,8 @@ impl Net {
         .await
     }
 
-    /// Each of these adds a reference to the state, and so uses a unit of an allowance.
+    /// Returns the rate of payments. Each payment adds a reference to the state, and so uses a unit
+    /// of an allowance.
     async fn payments(&mut self) -> Result<f64> {
         let note = |nonce: u64| payments::Note {
             memo: String::new(),
@@ -193,7 +207,8 @@ impl Net {
         .await
     }
 
-    /// Returns the seconds in which transfers that are due together are paid.
+    /// Schedules `rounds` transfers per account for the same time, and returns the seconds from
+    /// then until all are paid.
     async fn due_seconds(&mut self, rounds: usize) -> Result<f64> {
         let to = KeyFile::generate()?.account();
         let at_ms = now_ms() + 3000 + 900 * rounds as u64;
@@ -207,6 +222,7 @@ impl Net {
             .body()
         })
         .await?;
+
         let client = self.chain.any().await?;
         while client
             .account(to.into(), None)
@@ -221,6 +237,7 @@ impl Net {
             );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+
         Ok((now_ms() - at_ms) as f64 / 1e3)
     }
 
@@ -237,6 +254,7 @@ impl Net {
             .body(),
         )
         .await?;
+
         let purchase = mall::Purchase {
             merchant,
             lines: vec![mall::Units {
@@ -251,6 +269,7 @@ impl Net {
             reference: String::new(),
         };
         let place = mall::Act::Place(purchase.into()).body();
+
         let started = Instant::now();
         for _ in 0..ORDERS.div_ceil(9 * ACCOUNTS) {
             self.send(9, |_, _| place.clone()).await?;
@@ -259,6 +278,7 @@ impl Net {
             started.elapsed().as_secs() < ACCEPT_S,
             "orders expired while others were placed"
         );
+
         let signal = |name: &str| {
             std::process::Command::new("kill")
                 .arg(name)
@@ -272,7 +292,8 @@ impl Net {
         signal("-STOP")?;
         tokio::time::sleep(Duration::from_secs(ACCEPT_S)).await;
         signal("-CONT")?;
-        // The validators reconnect first.
+
+        // Send one unmeasured round, so that the validators reconnect before the next measurement.
         self.send(1, |to, _| {
             assets::Act::Transfer {
                 asset: POINT,
@@ -285,6 +306,7 @@ impl Net {
     }
 }
 
+/// Reports `rate` as a fraction of `reference`, with the target `wanted`.
 pub(crate) fn compare(
     report: &mut Report,
     what: &str,
@@ -317,6 +339,7 @@ pub(crate) async fn allowances(directory: &Path, binary: &Path, report: &mut Rep
             rates[at].push(nets[at].transfers().await?);
         }
     }
+
     let [before, plain, sponsored] = rates.map(median);
     compare(
         report,
@@ -373,11 +396,13 @@ pub(crate) async fn due(directory: &Path, binary: &Path, report: &mut Report) ->
         12.0,
         "times",
     );
+
     let quiet = median(vec![
         net.transfers().await?,
         net.transfers().await?,
         net.transfers().await?,
     ]);
+
     net.expire_orders().await?;
     let busy = median(vec![
         net.transfers().await?,
@@ -388,6 +413,7 @@ pub(crate) async fn due(directory: &Path, binary: &Path, report: &mut Report) ->
         net.chain.any().await?.backlog().await?.lag_ms > 0,
         "the orders had all expired before the transfers ended"
     );
+
     compare(
         report,
         "transfers while 100,000 orders expire",

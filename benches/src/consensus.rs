@@ -58,6 +58,7 @@ impl Checker for CachingChecker {
         if self.good.lock().is_ok_and(|good| good.contains(&name)) {
             return true;
         }
+
         self.checked.fetch_add(1, Ordering::Relaxed);
         let good = Zip215.check(key, bytes, signature);
         if good && let Ok(mut known) = self.good.lock() {
@@ -77,6 +78,7 @@ struct Net<'a> {
     batches: BTreeMap<Digest, Batch>,
     /// Per validator, the batches that it has executed but not yet dropped.
     over: Vec<BTreeSet<Digest>>,
+    /// Undelivered messages, as (sender, receiver, message).
     queue: VecDeque<(usize, usize, Message)>,
     now: u64,
     /// Whether `Commit` votes of the first view, and all `Pqc` messages, are dropped.
@@ -105,6 +107,7 @@ impl<'a> Net<'a> {
         let kind = if real { Keys::Real } else { Keys::Stub };
         let keys: Vec<PublicKey> = (0..size).map(|n| kind.key(n)).collect();
         let set = ValidatorSet::new(Epoch(0), keys.clone())?;
+
         let replica = |n: usize| {
             let signer = if real {
                 kind.signer(n)
@@ -114,6 +117,7 @@ impl<'a> Net<'a> {
             Rbft::new(CHAIN, config, (keys[n], signer), Durable::new(set.clone()))
         };
         let replicas = (0..size).map(replica).collect::<Result<_, _>>()?;
+
         let sets = ValidatorSets::of(set);
         let mut net = Self {
             replicas,
@@ -135,6 +139,7 @@ impl<'a> Net<'a> {
             busy: vec![Duration::ZERO; size],
             stepping: Duration::ZERO,
         };
+
         for n in 0..size {
             net.step(
                 n,
@@ -158,6 +163,7 @@ impl<'a> Net<'a> {
             let elapsed = started.elapsed();
             self.busy[at] += elapsed;
             self.stepping += elapsed;
+
             for output in outputs {
                 match output {
                     Output::Send { to, message } => self.send(at, to, message),
@@ -200,6 +206,7 @@ impl<'a> Net<'a> {
         if self.hushed && (of_first_view || matches!(message, Message::Pqc(_))) {
             return;
         }
+
         let dead = self.dead;
         let receivers: Vec<usize> = match to {
             To::All => (0..self.keys.len())
@@ -213,6 +220,7 @@ impl<'a> Net<'a> {
                 .into_iter()
                 .collect(),
         };
+
         self.messages += receivers.len() as u64;
         if self.counts_bytes {
             self.bytes += (message.encode().len() * receivers.len()) as u64;
@@ -226,6 +234,7 @@ impl<'a> Net<'a> {
         let Some((from, to, message)) = self.queue.pop_front() else {
             return Ok(false);
         };
+
         let rules = Rules {
             chain: &CHAIN,
             sets: &self.sets,
@@ -236,6 +245,7 @@ impl<'a> Net<'a> {
         let started = Instant::now();
         let verified = verify(rules, self.keys[from], message)?;
         self.busy[to] += started.elapsed();
+
         self.step(to, Input::Message(verified));
         Ok(true)
     }
@@ -251,6 +261,7 @@ impl<'a> Net<'a> {
         self.run()
     }
 
+    /// Submits a batch to validator `at`, without delivering the resulting messages.
     fn hand_in(&mut self, at: usize, number: u64, signer: &dyn Signer) {
         let mut payload = vec![0; BATCH];
         payload[..8].copy_from_slice(&number.to_le_bytes());
@@ -268,6 +279,7 @@ impl<'a> Net<'a> {
 fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
     let checker = Counting::default();
     let mut net = Net::new(4, false, Config::default(), vec![&checker])?;
+
     let started = Instant::now();
     let mut number = 0;
     while started.elapsed() < Duration::from_secs(3) {
@@ -280,6 +292,7 @@ fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
         }
         net.batches.clear();
     }
+
     let over = net.over.iter().map(BTreeSet::len).max().unwrap_or(0);
     ensure!(
         over <= 20 * net.config.max_batches,
@@ -290,6 +303,7 @@ fn inputs_per_second(at_once: u64) -> Result<[f64; 2]> {
         "{number} batches led to only {} block executions",
         net.executed
     );
+
     let busy: Duration = net.busy.iter().sum();
     Ok([net.stepping, busy].map(|time| net.inputs as f64 / time.as_secs_f64()))
 }
@@ -301,6 +315,7 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
     let batches = 40;
     let mut net = Net::new(size, false, Config::default(), vec![&checker])?;
     net.counts_bytes = true;
+
     let messages = net.messages;
     let bytes = net.bytes;
     let checks = checker.0.load(Ordering::Relaxed);
@@ -312,6 +327,7 @@ fn cost_of_a_batch(size: usize) -> Result<[f64; 3]> {
         "unexpected number of block executions: {}",
         net.executed
     );
+
     let each = |sum: u64| sum as f64 / batches as f64;
     let checked = checker.0.load(Ordering::Relaxed) - checks;
     Ok([
@@ -349,10 +365,12 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         net.executed == 0,
         "a block was committed before the view change"
     );
+
     let checked = |n: &CachingChecker| n.checked.load(Ordering::Relaxed);
     let before: Vec<u64> = checkers.iter().map(checked).collect();
     net.busy.fill(Duration::ZERO);
     net.dead = Some(0);
+
     let longest = |net: &Net<'_>| net.busy.iter().max().copied().context("no validators");
     let mut begun = None;
     while net.executed < window * (size as u64 - 1) {
@@ -364,6 +382,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
         for n in 1..size {
             net.step(n, Input::Tick);
         }
+
         while net.deliver()? {
             let is_in = |r: &Rbft| r.view().0 > 0 && r.doing() == "active";
             if begun.is_none() && net.replicas[1..].iter().all(is_in) {
@@ -371,6 +390,7 @@ fn view_change() -> Result<(Duration, Duration, u64)> {
             }
         }
     }
+
     let most = checkers
         .iter()
         .zip(before)
@@ -399,6 +419,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             "",
         );
     }
+
     let mut first = None;
     for size in SIZES {
         let [messages, bytes, checks] = cost_of_a_batch(size)?;
@@ -419,6 +440,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             &growth,
         );
     }
+
     let (begun, executed, checks) = view_change()?;
     let figure = format!(
         "{:.0} ms to the new view, {:.0} ms until all are executed",

@@ -18,10 +18,11 @@ use crate::median;
 use crate::report::Report;
 
 const DURATION: Duration = Duration::from_secs(15);
-/// The connections of a flood. Each has one request in progress.
+/// Number of connections in a flood. Each has one request in progress.
 const CALLERS: usize = 32;
-/// The largest request to the host, and about as many of them as the largest limit allows.
+/// Size of the largest request that a contract can make to the host.
 const EVENT_BYTES: usize = 2048;
+/// Events per call: about as many as the largest work limit allows.
 const EVENTS: i32 = 400;
 
 /// Returns a module whose method `shout` emits the largest events.

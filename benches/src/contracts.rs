@@ -20,6 +20,7 @@ use crate::{RUNS, median};
 
 const STAMP_CARD: &[u8] = include_bytes!("../../client/contracts/build/stamp-card.wasm");
 const MISBEHAVE: &[u8] = include_bytes!("../../client/contracts/build/misbehave.wasm");
+/// Result code of a call that exceeds its work limit.
 const OVER_LIMIT: u16 = 2406;
 /// The expensive methods, with their result codes.
 const METHODS: [(&str, u16); 6] = [
@@ -30,8 +31,9 @@ const METHODS: [(&str, u16); 6] = [
     ("identify", OVER_LIMIT),
     ("write", 0),
 ];
-/// The transactions that fill a block.
+/// Number of calls with the largest work limit that fill a block.
 const CALLS: u64 = BLOCK_WORK.div_ceil(MAX_LIMIT);
+/// Number of transfers that fill a block.
 const TRANSFERS: u64 = BLOCK_WORK / 832;
 
 fn deploy(code: &[u8], arguments: &[&str]) -> Body {
@@ -72,6 +74,7 @@ fn heavy(seed: u32) -> Vec<u8> {
             .local_tee(local % 60)
     });
     code.i32_const(seed as i32).return_().end();
+
     let mut types = wasm::TypeSection::new();
     types.ty().function([], []);
     let memory = wasm::MemoryType {
@@ -81,6 +84,7 @@ fn heavy(seed: u32) -> Vec<u8> {
         shared: false,
         page_size_log2: None,
     };
+
     let mut module = wasm::Module::new();
     module
         .section(&types)
@@ -120,12 +124,14 @@ fn in_memory(report: &mut Report) -> Result<()> {
     ];
     ledger.run(&[(council, admit.body())])?;
     ledger.run(&setup.map(|body| (SHOP, body)))?;
-    // There are several times as many as the cache holds.
+
+    // Deploy several times as many modules as the cache holds.
     (0..600).try_for_each(|seed| ledger.run(&[(SHOP, deploy(&heavy(seed), &[]))]).map(drop))?;
     let trial = json!({ "try": { "call": { "contract": 500, "method": "run", "arguments": ["0/"] }, "at_ms": 0 } });
     let load = wmall_chain_runtime::query("contracts", trial, &ledger.state)?["work"]
         .as_u64()
         .unwrap_or(0);
+
     let mut time = |count: u64, code, make: &dyn Fn(u64) -> Body| {
         let block =
             |run| Vec::from_iter((run * count..(run + 1) * count).map(|index| (SHOP, make(index))));
@@ -134,6 +140,7 @@ fn in_memory(report: &mut Report) -> Result<()> {
             .collect::<Result<_>>()
             .map(median)
     };
+
     let payee = |index: u64| AccountId(blake3::hash(&index.to_le_bytes()).into());
     let plain = time(TRANSFERS, 0, &|index| {
         assets::Act::Transfer {
@@ -147,6 +154,7 @@ fn in_memory(report: &mut Report) -> Result<()> {
         &format!("{plain:.0} ms"),
         "",
     );
+
     for (method, code) in METHODS {
         report.at_most(
             &format!("executing a block of `{method}`"),
@@ -155,6 +163,7 @@ fn in_memory(report: &mut Report) -> Result<()> {
             "times",
         );
     }
+
     let cold = time(BLOCK_WORK / (load + 512), 0, &|index| {
         call(index as u32 + 2, "run", 0, load)
     })?;
@@ -180,6 +189,7 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
         .body(),
     )
     .await?;
+
     let buy = Call {
         contract: 2,
         method: "buy".into(),
@@ -193,6 +203,7 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
         .chain
         .contract_call(buy, net.key("merchant-1")?.account(), String::new())
         .await?;
+
     let mut runs = Vec::new();
     for _ in 0..RUNS {
         runs.push([
@@ -209,6 +220,7 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
         transfers,
         0.3,
     );
+
     for (method, code) in METHODS {
         let mut signed = Vec::new();
         for index in 0..BLOCKS * CALLS {
@@ -218,6 +230,7 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
                     .await?,
             );
         }
+
         let started = Instant::now();
         let done = futures_util::future::try_join_all(signed.iter().map(|one| net.chain.send(one)))
             .await?;
@@ -225,6 +238,7 @@ async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
             done.iter().all(|proven| proven.receipt.code == code),
             "`{method}` has another result"
         );
+
         let ratio =
             started.elapsed().as_secs_f64() / BLOCKS as f64 / (TRANSFERS as f64 / transfers);
         report.at_most(
@@ -248,6 +262,7 @@ async fn mint_gas() -> Result<u64> {
             json!([wallet.key.address(), "0xffffffffffffffff"]),
         )
         .await?;
+
     let mut keys = (0..21)
         .map(|_| EvmKey::generate())
         .collect::<Result<Vec<_>, _>>()?;
@@ -265,6 +280,7 @@ async fn mint_gas() -> Result<u64> {
         daily_limit: u64::MAX,
         minimum: 1,
     };
+
     let ledger = [1; 32];
     let token = TokenContract::deployed(
         &wallet.node,
@@ -273,6 +289,7 @@ async fn mint_gas() -> Result<u64> {
         &mandate,
     )
     .await?;
+
     let transfer = &Outbound {
         id: TransactionId([2; 32]),
         number: 0,
@@ -291,6 +308,7 @@ async fn mint_gas() -> Result<u64> {
         .iter()
         .flat_map(|key| key.sign(&digest))
         .collect();
+
     Ok(TokenContract::open(&wallet.node, &token)
         .await?
         .mint(&wallet, transfer, signatures)
@@ -306,6 +324,7 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
         "gas",
     );
     in_memory(report)?;
+
     let mut net = Net::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
     on_validators(&mut net, report).await?;
     crate::contract_floods::run(&mut net, (1, 3), report).await?;

@@ -16,6 +16,7 @@ const STEP: usize = 4 << 20;
 pub(crate) fn write_rate(folder: &Path) -> Result<f64> {
     let block: Vec<u8> = (0..STEP).map(|i| (i * 31 % 251) as u8).collect();
     let path = folder.join("raw");
+
     let mut rates = Vec::new();
     for _ in 0..RUNS {
         let mut file = File::create(&path)?;

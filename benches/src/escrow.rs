@@ -31,6 +31,7 @@ fn with_received_orders() -> Result<Ledger> {
     let gateway = key(BUYERS);
     let shop = key(BUYERS + 1);
     let merchant = AccountId::of(&shop);
+
     let admit = |key: &PublicKey, role| {
         let account = AccountId::of(key);
         members::Act::Admit {
@@ -53,6 +54,7 @@ fn with_received_orders() -> Result<Ledger> {
             .body(),
         )
     };
+
     let mut actions: Vec<(PublicKey, Body)> = vec![
         (
             council,
@@ -87,6 +89,7 @@ fn with_received_orders() -> Result<Ledger> {
         }
         .body(),
     ));
+
     let purchase = Purchase {
         merchant,
         lines: (0..LINES)
@@ -118,6 +121,7 @@ fn with_received_orders() -> Result<Ledger> {
             (buyer, take(Step::Receive)),
         ]);
     }
+
     actions
         .chunks(BLOCK)
         .try_for_each(|actions| ledger.run(actions).map(drop))?;
@@ -133,21 +137,24 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     };
     let transfers =
         Vec::from_iter((0..BUYERS).map(|number| (key(number), transfer(number).body())));
+
     let quiet = median(
         (0..9)
             .map(|_| Ok(ledger.run(&transfers)?.0))
             .collect::<Result<_>>()?,
     );
+
     ledger.now += RETURN_PERIOD_MS;
     let mut closed = 0;
     let mut times = Vec::new();
     while closed < ORDERS as usize {
-        // This fails if a transfer is put off.
+        // `run` fails if closing the orders postpones a transfer.
         let (millis, count) = ledger.run(&transfers)?;
         ensure!(count > 0, "only {closed} orders were closed");
         closed += count;
         times.push(millis);
     }
+
     let blocks = format!("{} blocks", times.len());
     report.plain(
         "closing 100,000 orders of 15 lines",

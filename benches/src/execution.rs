@@ -15,11 +15,12 @@ pub(crate) struct Ledger {
     pub(crate) state: BTreeMap<Key, Vec<u8>>,
     nonces: BTreeMap<AccountId, u64>,
     sequence: u64,
+    /// Timestamp of the next block, in milliseconds.
     pub(crate) now: u64,
 }
 
 impl Ledger {
-    /// Starts a chain. Returns it with the council's only key.
+    /// Returns a ledger at genesis, and the council's only key.
     pub(crate) fn new() -> Result<(Self, PublicKey)> {
         let genesis = crate::scale::genesis()?;
         let first = wmall_chain_runtime::launch(&genesis, &Sections::new(), &BTreeMap::new())?;
@@ -27,6 +28,7 @@ impl Ledger {
             .into_iter()
             .filter_map(|(key, value)| Some((key, value?)))
             .collect();
+
         let council = genesis.council.keys[0];
         Ok((
             Self {
@@ -40,13 +42,13 @@ impl Ledger {
         ))
     }
 
-    /// Executes one block, in which every action must succeed. Returns the milliseconds, and the number of scheduled
-    /// actions that ran.
+    /// Executes one block, in which every action must succeed. Returns the execution time in
+    /// milliseconds, and the number of scheduled actions that ran.
     pub(crate) fn run(&mut self, actions: &[(PublicKey, Body)]) -> Result<(f64, usize)> {
         self.run_expecting(actions, 0)
     }
 
-    /// Like [`Self::run`], for actions that have this result code.
+    /// Like [`Self::run`], but every action must have the result code `code`.
     pub(crate) fn run_expecting(
         &mut self,
         actions: &[(PublicKey, Body)],
@@ -76,6 +78,7 @@ impl Ledger {
                 }],
             });
         }
+
         self.sequence += 1;
         let sequence = Sequence(self.sequence);
         let none = Digest([0; 32]);
@@ -87,9 +90,11 @@ impl Ledger {
             proposal: none,
             transactions,
         };
+
         let started = Instant::now();
         let done = execute(&Modules, &self.state, &block)?;
         let millis = started.elapsed().as_secs_f64() * 1e3;
+
         let failed = done
             .outcomes
             .iter()
@@ -98,6 +103,7 @@ impl Ledger {
             failed.is_none(),
             "an action failed or was put off: {failed:?}"
         );
+
         for (key, value) in done.writes {
             match value {
                 Some(value) => self.state.insert(key, value),

@@ -15,7 +15,7 @@ use crate::{env_or, median, transfers};
 
 const REQUESTS: usize = 300;
 
-/// Returns the median milliseconds of a page that has a full history table.
+/// Returns the median milliseconds to load a page, which must have a full history table.
 fn time(browser: &Browser, path: &str) -> Result<f64> {
     let once = |_| {
         let started = Instant::now();
@@ -34,6 +34,7 @@ async fn grow(devnet: &Devnet, shop: &KeyFile, (rounds, count): (usize, usize)) 
     for _ in 0..rounds {
         transfers::rate(devnet, count, Some(shop.account())).await?;
     }
+
     for (_, address) in validators(devnet) {
         let rpc = connect(address).await?;
         let started = Instant::now();
@@ -48,7 +49,8 @@ async fn grow(devnet: &Devnet, shop: &KeyFile, (rounds, count): (usize, usize)) 
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
-    // The indexes catch up, and the databases finish their compactions.
+
+    // Wait for the indexes to catch up, and for the databases to finish their compactions.
     tokio::time::sleep(Duration::from_secs(20)).await;
     Ok(())
 }
@@ -65,10 +67,12 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     let mut browser = Browser::signed_in(devnet.layout().root(), sign);
     browser.accept = "text/html";
     let path = format!("/accounts/{}", shop.account().address());
+
     grow(devnet, &shop, (1, count)).await?;
     let small = time(&browser, &path)?;
     grow(devnet, &shop, (9, count)).await?;
     let large = time(&browser, &path)?;
+
     let what = format!("account page after {count} transfers; after {}", 10 * count);
     report.plain(&what, &format!("{small:.1} ms; {large:.1} ms"), "");
     report.at_most("ratio of the second to the first", large / small, 2.0, "");

@@ -1,4 +1,5 @@
-//! `wmall data export` on ten times the events, as a whole process against four validators.
+//! Measures how the time and memory of the `wmall data export` process grow with ten times the
+//! events, on a chain of four validators.
 
 use std::path::Path;
 use std::time::Instant;
@@ -13,12 +14,14 @@ use crate::{median, memory};
 /// Transfers of each of the 1,600 accounts before the first export.
 const ROUNDS: usize = 15;
 
-/// Returns the rows of movements, the median seconds and the peak MiB of three new exports.
+/// Runs three exports, each into a new directory. Returns the number of movement rows, the median
+/// seconds and the peak memory in MiB.
 fn measure(net: &Net, binary: &Path, scope: &str) -> Result<[f64; 3]> {
     let config = format!("--config={}", net.devnet.layout().client().display());
     let mut seconds = Vec::new();
     let mut peak = 0;
     let mut rows = 0.0;
+
     for _ in 0..3 {
         let directory = tempfile::tempdir_in(net.devnet.layout().root())?;
         let to = format!("--dir={}", directory.path().display());
@@ -45,6 +48,7 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
         outputs: vec![(shop, 1)],
     }
     .body();
+
     let mut sizes = Vec::new();
     // Funding the accounts has made as many movements as one round.
     for rounds in [&[ROUNDS][..], &[ROUNDS + 1; 9]] {
@@ -60,6 +64,7 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
                 .collect::<Result<Vec<_>>>()?,
         );
     }
+
     for (scope, (small, large)) in SCOPES.iter().zip(sizes[0].iter().zip(&sizes[1])) {
         ensure!(
             large[0] / small[0] > 9.9,
@@ -67,6 +72,7 @@ pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) ->
             small[0],
             large[0]
         );
+
         for [rows, seconds, peak] in [small, large] {
             report.plain(
                 &format!("export {scope}, {rows} events"),

@@ -27,6 +27,7 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Goodput> {
             udp.push(join.to_bind());
         }
     }
+
     let quiet = small::run(devnet, "quiet").await?;
     let flood = Flood::start(udp, tcp);
     let begun = std::time::Instant::now();
@@ -34,6 +35,7 @@ pub(crate) async fn run(devnet: &Devnet) -> Result<Goodput> {
     let loud = small::run(devnet, "loud").await?;
     let datagrams = flood.sent() as f64 / begun.elapsed().as_secs_f64();
     tokio::task::block_in_place(|| drop(flood));
+
     // Combined rate of an equal mix of puts and gets (the harmonic mean).
     let both = |s: &small::Small| 2.0 / (1.0 / s.puts.per_second + 1.0 / s.gets.per_second);
     Ok(Goodput {

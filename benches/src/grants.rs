@@ -29,6 +29,7 @@ fn enrol(devnet: &Devnet, (directory, binary): (&Path, &Path)) -> Result<ClientC
         .output()?
         .stdout;
     let token = String::from_utf8(token)?;
+
     let home = directory.join("reader");
     let init = [
         "user",
@@ -55,10 +56,12 @@ async fn rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]
     for _ in 0..small::CLIENTS {
         clients.push((Client::connect(user).await?, bucket.clone()));
     }
+
     small::each(&clients, "file", (FILES / 4, FILES), small::get).await?;
     let started = Instant::now();
     small::each(&clients, "file", (3 * FILES, FILES), small::get).await?;
     let gets = (3 * FILES) as f64 / started.elapsed().as_secs_f64();
+
     let started = Instant::now();
     let download = clients[0]
         .0
@@ -66,6 +69,7 @@ async fn rates(user: &ClientConfig, bucket: &Arc<BucketName>) -> Result<[f64; 2]
         .await?;
     let bytes = download.copy_to(&mut tokio::io::sink(), None).await? as f64
         / started.elapsed().as_secs_f64();
+
     futures_util::future::join_all(clients.iter().map(|(client, _)| client.close())).await;
     Ok([gets, bytes])
 }
@@ -84,6 +88,7 @@ pub(crate) async fn run(
             wmall_proto::pool::BucketRules::default(),
         )
         .await?;
+
     small::each(
         &vec![(operator.clone(), bucket.clone()); small::CLIENTS],
         "file",
@@ -98,6 +103,7 @@ pub(crate) async fn run(
     operator
         .put(&mut Generated::new(1, LARGE), &options)
         .await?;
+
     let user = enrol(devnet, places)?;
     let mut pairs = Vec::new();
     for round in 0..PAIRS {
@@ -110,6 +116,7 @@ pub(crate) async fn run(
         }
         pairs.push(pair);
     }
+
     for (kind, what) in [
         "get of 16 KiB with grants, 32 clients",
         "get of 512 MiB with grants",

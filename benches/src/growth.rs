@@ -16,7 +16,9 @@ use crate::{env_or, median, memory};
 const BUCKET: &str = "blocks";
 const CLIENTS: usize = 2;
 
+/// The results at one number of objects.
 struct Figures {
+    /// Objects committed per second, during the last tenth.
     rate: f64,
     metadata_mib: f64,
     data_mib: f64,
@@ -46,7 +48,7 @@ async fn put(store: &Client, numbers: impl Iterator<Item = u64>) -> Result<()> {
         .await?)
 }
 
-/// Returns the objects per second.
+/// Puts the objects with these numbers, and returns the objects per second.
 async fn fill(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
     let started = Instant::now();
     future::try_join_all((0..CLIENTS).map(async |lane| {
@@ -57,6 +59,7 @@ async fn fill(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
         .await
     }))
     .await?;
+
     let rate = (numbers.end - numbers.start) as f64 / started.elapsed().as_secs_f64();
     eprintln!(
         "{} objects, {rate:.0}/s, memory {:?}",
@@ -83,10 +86,12 @@ async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
     })?;
     wmall_tests::reboot::mark_rebooted(&devnet.layout().root().join("nodes"));
     evict(&devnet.layout().root().join("nodes"))?;
+
     let started = Instant::now();
     for name in &names {
         devnet.start(name, false).await?;
     }
+
     let store = devnet.connect().await?;
     let content = format!("{started:?}");
     store
@@ -116,7 +121,8 @@ fn evict(path: &std::path::Path) -> Result<()> {
     Ok(())
 }
 
-/// Replaces a follower while a client writes up to 500 objects per second. Returns the seconds until it has caught up.
+/// Replaces a Raft follower while a client writes up to 500 objects per second. Returns the seconds
+/// until the replacement has caught up.
 async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
     let store = devnet.connect().await?;
     let follower = store
@@ -128,6 +134,7 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
         .context("no follower")?;
     store.remove_member(follower.id).await?;
     devnet.kill(&follower.name)?;
+
     let writing = tokio::spawn(async move {
         for from in (first..).step_by(50) {
             put(&store, from..from + 50).await?;
@@ -135,6 +142,7 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
         }
         anyhow::Ok(())
     });
+
     let started = Instant::now();
     devnet.start(&follower.name, true).await?;
     let node = devnet
@@ -142,6 +150,7 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
         .into_iter()
         .find(|node| node.entry.name.as_str() == follower.name)
         .context("no such node")?;
+
     let target = devnet.connect().await?.status().await?.index;
     let applied = || {
         let metrics = wmall_tests::http_get(&node.entry.ops.to_string(), "/metrics").ok()?;
@@ -154,6 +163,7 @@ async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
     while applied() < Some(target) && !writing.is_finished() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+
     writing.abort();
     writing
         .await
@@ -167,6 +177,7 @@ async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Resul
         rate = fill(devnet, from..from + end / 10).await?;
     }
     let (metadata, data) = memory::of_nodes(devnet)?;
+
     let mut times = [Vec::new(), Vec::new()];
     for round in 0..6 {
         let from = (end << 8) + round * 10_000;
@@ -175,8 +186,10 @@ async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Resul
     }
     eprintln!("reboots: {times:.1?}");
     let [after_kill, after_stop] = times.map(median);
+
     let replacement = replace_member(devnet, end << 9).await?;
     eprintln!("replacement: {replacement:.1} s");
+
     let metadata = metadata.max(memory::of_nodes(devnet)?.0);
     Ok(Figures {
         rate,
@@ -195,8 +208,10 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         .await?
         .create_bucket(BUCKET.parse()?, None, Default::default())
         .await?;
+
     let small = measure(devnet, 0..count / 10).await?;
     let large = measure(devnet, count / 10..count).await?;
+
     report.share(
         &format!("commit rate, last tenth of {count}"),
         format!("{:.0}/s", large.rate),

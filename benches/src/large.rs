@@ -54,6 +54,7 @@ impl AsyncRead for Generated {
             let word = self.state.to_le_bytes();
             self.block[..8].copy_from_slice(&word);
         }
+
         let n = (self.block.len() - self.at)
             .min(out.remaining())
             .min(self.left as usize);
@@ -71,6 +72,7 @@ pub(crate) async fn put_rate(devnet: &Devnet) -> Result<f64> {
         ack: Ack::All,
         ..PutOptions::default()
     };
+
     let mut rates = Vec::new();
     for run in 0..RUNS {
         let started = Instant::now();
@@ -79,6 +81,7 @@ pub(crate) async fn put_rate(devnet: &Devnet) -> Result<f64> {
             .await?;
         rates.push(SIZE as f64 / started.elapsed().as_secs_f64());
     }
+
     store.close().await;
     Ok(median(rates))
 }
@@ -91,6 +94,7 @@ pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
         ..PutOptions::default()
     };
     let summary = store.put(&mut Generated::new(99, SIZE), &options).await?;
+
     let mut rates = Vec::new();
     for _ in 0..RUNS {
         crate::machine::empty_page_cache()?;
@@ -103,6 +107,7 @@ pub(crate) async fn get_rate(devnet: &Devnet) -> Result<f64> {
         anyhow::ensure!(length == SIZE, "the downloaded file has the wrong length");
         rates.push(SIZE as f64 / started.elapsed().as_secs_f64());
     }
+
     store.close().await;
     Ok(median(rates))
 }

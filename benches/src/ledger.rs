@@ -74,6 +74,7 @@ fn checks_per_second() -> Result<f64> {
         .map(|m| (SigningKey::from(*m), m))
         .map(|(k, m)| ((&k).into(), k.sign(m), m))
         .collect();
+
     let started = Instant::now();
     for some in signed.chunks(256) {
         let mut together = batch::Verifier::new();
@@ -90,6 +91,7 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
         let [user, system] = cpu_seconds_of(&process).context("a validator has exited")?;
         rest += user;
         kernel += system;
+
         for thread in std::fs::read_dir(process.join("task"))?
             .flatten()
             .map(|entry| entry.path())
@@ -105,6 +107,7 @@ fn used(validators: impl Iterator<Item = u32>) -> Result<[f64; PARTS.len()]> {
             }
         }
     }
+
     let client = cpu_seconds_of(Path::new("/proc/self"))
         .context("cannot read this process's CPU time")?
         .iter()
@@ -129,6 +132,7 @@ pub(crate) fn chain_of(devnet: &Devnet) -> Result<ChainId> {
     Ok(genesis_of(devnet)?.id())
 }
 
+/// Returns the highest peak memory among the running validators, in MiB.
 pub(crate) fn highest_memory(devnet: &Devnet) -> Result<f64> {
     let all = validators(devnet)
         .into_iter()
@@ -146,12 +150,14 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
     let last: NodeName = format!("validator-{}", validators(devnet).len()).parse()?;
     let key = KeyFile::load(&devnet.layout().node(&last).join("validator.key"))?;
     devnet.kill(&last.to_string())?;
+
     let genesis = genesis_of(devnet)?;
     let some = Load {
         accounts: ACCOUNTS / 10,
         count,
         bytes: RECORD,
     };
+
     // Warm up, since the remaining validators may need a view change first.
     load(
         devnet,
@@ -163,6 +169,7 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
     )
     .await?;
     let without = load(devnet, &genesis.id(), some).await?.rate;
+
     let left = validators(devnet).len();
     let victims = genesis
         .validators
@@ -176,6 +183,7 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
     let with = load(devnet, &genesis.id(), some).await?.rate;
     ensure!(!attack.is_finished(), "the attack stopped early");
     attack.abort();
+
     let what = format!("signed records while one validator attacks the other {left}");
     report.share(
         &what,
@@ -193,6 +201,7 @@ async fn attacked(devnet: &mut Devnet, report: &mut Report, count: usize) -> Res
     Ok(())
 }
 
+/// Returns the process id and the RPC address of each running validator.
 pub(crate) fn validators(devnet: &Devnet) -> Vec<(u32, std::net::SocketAddr)> {
     let rpc = |node: wmall_devnet::NodeView| match node.entry.kind {
         NodeKind::Validator { rpc } if node.running => Some((node.entry.pid, rpc)),
@@ -238,6 +247,7 @@ pub(crate) async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<
                     (Some(why), None) => anyhow::bail!("a transaction was rejected: {why}"),
                 }
             }
+
             call = again;
             if !call.is_empty() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -267,6 +277,7 @@ async fn probe_latency(
     while !probes.stop.load(Ordering::Relaxed) {
         let transaction = Bytes(record(&chain, &key, all.len() as u64, RECORD));
         let started = Instant::now();
+
         // Retry while the mempool is full. That wait counts as latency.
         let id = loop {
             let answer = client
@@ -280,7 +291,8 @@ async fn probe_latency(
                 Some(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             }
         };
-        // One call waits for at most a minute, and the backlog of a load can be longer.
+
+        // One `wait` call lasts at most a minute, and the backlog under load can take longer.
         while let Err(error) = client.wait(id, Stage::Ordered, 60_000).await {
             ensure!(
                 client.is_connected() && started.elapsed() < LOAD_TIMEOUT,
@@ -288,6 +300,7 @@ async fn probe_latency(
             );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
+
         probes.ordered.fetch_add(1, Ordering::Relaxed);
         all.push(started.elapsed().as_secs_f64() * 1e3);
     }
@@ -313,7 +326,8 @@ pub(crate) async fn load(
     .await
 }
 
-/// Submits `count` transactions of about `bytes` bytes from unused `keys`. `make` signs one for a key and a nonce.
+/// Submits `count` transactions of about `bytes` bytes from unused `keys`. `make` signs a
+/// transaction for a key and a nonce.
 pub(crate) async fn load_from(
     devnet: &Devnet,
     chain: &ChainId,
@@ -334,7 +348,8 @@ struct Callers {
     transactions_per_call: usize,
 }
 
-/// Measures records from many tills, each of which submits one transaction at a time. Alternates with full calls.
+/// Measures the rate of records from many tills, each of which submits one transaction per call.
+/// The runs alternate with baseline runs of 100 transactions per call.
 async fn single_calls(
     devnet: &Devnet,
     chain: &ChainId,
@@ -387,11 +402,13 @@ async fn load_by(
     let all = validators(devnet);
     let lanes = all.len() * callers.per_validator;
     let mut calls: Vec<Vec<Vec<Bytes>>> = Vec::new();
+
     // Each account uses one validator and one connection, so that its nonces arrive in order even while the
     // mempool is full. A transaction waiting for an earlier nonce could be evicted.
     for lane in 0..lanes {
         let own: Vec<&KeyFile> = keys.iter().skip(lane).step_by(lanes).collect();
         ensure!(!own.is_empty(), "too few accounts");
+
         // Limit each call to one transaction per account.
         let at_once = callers.transactions_per_call.min(own.len());
         let own_count = count / lanes;
@@ -404,10 +421,12 @@ async fn load_by(
                 .collect(),
         );
     }
+
     let sent = calls.iter().flatten().map(Vec::len).sum::<usize>();
     let reader = connect(all[0].1).await?;
     let first = reader.status().await?.height + 1;
     let before = used(all.iter().map(|(pid, _)| *pid))?;
+
     let started = Instant::now();
     let mut writers = JoinSet::new();
     let probes = Arc::new(Probes::default());
@@ -416,6 +435,7 @@ async fn load_by(
         let address = *address;
         writers.spawn(async move { submit(&connect(address).await?, calls).await });
     }
+
     let mut executed = 0;
     let mut next = first;
     while executed < sent + probes.ordered.load(Ordering::Relaxed) {
@@ -424,6 +444,7 @@ async fn load_by(
             "only {executed} of {sent} transactions were executed after ten minutes"
         );
         writers.try_join_next().transpose()?.transpose()?;
+
         let blocks = reader.blocks(next, AT_ONCE as u32).await?;
         executed += blocks
             .iter()
@@ -435,9 +456,11 @@ async fn load_by(
         }
     }
     let elapsed = started.elapsed().as_secs_f64();
+
     while let Some(done) = writers.join_next().await {
         done??;
     }
+
     let after = used(all.iter().map(|(pid, _)| *pid))?;
     let busy = std::array::from_fn(|part| (after[part] - before[part]) / elapsed);
     probes.stop.store(true, Ordering::Relaxed);
@@ -498,6 +521,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         20.0,
         "×",
     );
+
     let checks = checks_per_second()?;
     let count = validators(devnet).len();
     let transactions = env_or("WMALL_TRANSACTIONS", 60_000) as usize;
@@ -515,12 +539,14 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         },
     )
     .await?;
+
     let cores = std::thread::available_parallelism()?.get() as f64;
     // Upper bound on throughput: all validators share this machine, and each verifies every signature.
     let most = checks * cores / count as f64;
     let figure = format!("{rate:.0}/s");
     let what = format!("signed records of 512 B, {count} validators");
     report.share(&what, figure, format!("{most:.0}/s"), rate / most, 0.5);
+
     let split: Vec<String> = PARTS
         .iter()
         .zip(busy)
@@ -543,6 +569,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         512.0,
         "MiB",
     );
+
     single_calls(devnet, &chain, transactions / 2, report).await?;
 
     let packed = Load {
@@ -558,5 +585,6 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
         &format!("{records:.0}/s"),
         &beside,
     );
+
     attacked(devnet, report, transactions / 3).await
 }

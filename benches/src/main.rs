@@ -69,10 +69,12 @@ const RUNS: usize = 3;
 struct Selection(Option<String>);
 
 impl Selection {
+    /// Returns whether the benchmark `name` was named on the command line.
     fn is(&self, name: &str) -> bool {
         self.0.as_deref() == Some(name)
     }
 
+    /// Returns whether the quick benchmark `name` should run: either it or no benchmark was named.
     fn wants(&self, name: &str) -> bool {
         self.0.is_none() || self.is(name)
     }
@@ -140,6 +142,7 @@ fn main() -> Result<()> {
         ..LogConfig::default()
     });
     let runtime = Runtime::new()?;
+
     if which.is(opaque::ROLE) {
         return opaque::validate(
             &runtime,
@@ -150,15 +153,18 @@ fn main() -> Result<()> {
             ),
         );
     }
+
     let binary = std::env::var_os("WMALL_BIN").context("WMALL_BIN is not set; run `make bench`")?;
     let folder = tempfile::tempdir_in(std::env::var_os("WMALL_BENCH_DIR").unwrap_or(".".into()))?;
     let mut report = Report::new();
+
     if which.wants("planner") {
         planning(&mut report)?;
     }
     if which.wants("consensus") {
         consensus::run(&mut report)?;
     }
+
     let needs_peers = ["batches", "gateway", "ranges", "wan"]
         .iter()
         .any(|name| which.is(name));
@@ -182,6 +188,7 @@ fn main() -> Result<()> {
             &mut report,
         ))?;
     }
+
     if which.is("older") {
         older::run(&runtime, folder.path(), Path::new(&binary), &mut report)?;
     }
@@ -219,6 +226,8 @@ fn main() -> Result<()> {
     if which.is("operators") {
         runtime.block_on(operators::run(&mut report))?;
     }
+
+    // The benchmarks in this list do not use the shared devnet.
     if ![
         "planner",
         "allowances",
@@ -246,6 +255,7 @@ fn main() -> Result<()> {
         devnet.down()?;
         measured.inspect_err(|_| report.print())?;
     }
+
     report.print();
     wmall_traces::finish();
     Ok(())
@@ -266,6 +276,7 @@ fn planning(report: &mut Report) -> Result<()> {
         50.0,
         "ms",
     );
+
     let (cut, code) = planner::encode()?;
     report.ratio(
         "erasure-coding a chunk at 4+2, one core",
@@ -305,6 +316,7 @@ fn measure(
     if which.is("snapshots") {
         runtime.block_on(snapshots::run(devnet, folder, report))?;
     }
+
     if which.wants("put") {
         let reference = disk::write_rate(folder)?;
         let put = runtime.block_on(large::put_rate(devnet))?;
@@ -316,6 +328,7 @@ fn measure(
             0.9,
         );
     }
+
     if which.wants("get") {
         let reference = network::loopback_rate(folder)?;
         let get = runtime.block_on(large::get_rate(devnet))?;
@@ -327,6 +340,7 @@ fn measure(
             0.7,
         );
     }
+
     if which.wants("small") {
         let small = runtime.block_on(small::run(devnet, "small"))?;
         report.rate("put of 16 KiB, 32 clients", &small.puts, 2000.0);
@@ -338,6 +352,7 @@ fn measure(
             "",
         );
     }
+
     if which.wants("flood") {
         let flood::Goodput {
             before,
@@ -353,6 +368,7 @@ fn measure(
             0.7,
         );
     }
+
     if which.wants("memory") {
         let client = memory::of_client(binary, devnet, folder)?;
         let (metadata, data) = memory::of_nodes(devnet)?;
@@ -375,9 +391,11 @@ fn measure(
             "MiB",
         );
     }
+
     if which.is("upgrade") {
         runtime.block_on(upgrade::run(devnet, report))?;
     }
+
     if which.is("backfill") {
         let reference = disk::write_rate(folder)?;
         let b = runtime.block_on(backfill::run(devnet))?;
@@ -439,7 +457,8 @@ fn measure_long(
     Ok(())
 }
 
-/// Returns the number in environment variable `name`, or `usual` if it is unset or invalid.
+/// Returns the number in environment variable `name`, or the given default if the variable is unset
+/// or invalid.
 fn env_or(name: &str, usual: u64) -> u64 {
     std::env::var(name)
         .ok()

@@ -62,6 +62,7 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
         std::io::Write::write_all(&mut writer, &content)?;
     }
     drop(writer);
+
     let config = devnet.layout().client().display().to_string();
     let file = file.display().to_string();
     let out = out.display().to_string();
@@ -70,6 +71,7 @@ pub(crate) fn of_client(binary: &Path, devnet: &Devnet, folder: &Path) -> Result
         binary,
         &["--config", &config, "-q", "get", cid.trim(), "-O", &out],
     )?;
+
     std::fs::remove_file(file)?;
     std::fs::remove_file(out)?;
     Ok(put.max(get))
@@ -81,12 +83,14 @@ pub(crate) fn watched(binary: &Path, args: &[&str]) -> Result<(u64, String)> {
         .args(args)
         .stdout(Stdio::piped())
         .spawn()?;
+
     let mut highest = 0;
     while child.try_wait()?.is_none() {
         // The process may have exited since `try_wait`.
         highest = peak(child.id()).unwrap_or(0).max(highest);
         std::thread::sleep(Duration::from_millis(5));
     }
+
     let output = child.wait_with_output()?;
     ensure!(output.status.success(), "wmall {args:?} failed");
     Ok((highest, String::from_utf8(output.stdout)?))

@@ -55,6 +55,7 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
     )?;
     let source = Identity::load(&folder.join("source"))?;
     let sink = Identity::load(&folder.join("sink"))?;
+
     let (announce, address) = std::sync::mpsc::channel();
     std::thread::spawn(move || -> Result<()> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -68,6 +69,7 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
             Ok(())
         })
     });
+
     let target = Target::data(&node, &address.recv()?.into());
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
@@ -87,6 +89,7 @@ pub(crate) fn loopback_rate(folder: &Path) -> Result<f64> {
             }
             rates.push((MESSAGE * MESSAGES) as f64 / started.elapsed().as_secs_f64());
         }
+
         endpoint.close().await;
         Ok(median(rates))
     })
@@ -109,6 +112,7 @@ async fn fetch(endpoint: Endpoint, target: Target) -> Result<()> {
         )
         .await?;
     let mut reply = call.finish().await?;
+
     let mut length = 0;
     while let Some(part) = reply.body.next().await? {
         length += part.len();

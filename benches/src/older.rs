@@ -1,7 +1,7 @@
 //! `BENCH=older`: compares the latencies of an idle store and an idle chain with those of an earlier release, `WMALL_OLD_BIN`.
 //!
-//! Each release runs its own cluster and its own CLI. The start of a process hides the latency of a small call, so
-//! that is also measured with the current SDK against both clusters.
+//! Each release runs its own cluster and its own CLI. The CLI's startup time hides the latency of
+//! small calls, so they are also measured with the current SDK against both clusters.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -122,7 +122,7 @@ fn compare_chains(runtime: &Runtime, releases: &[Release; 2], report: &mut Repor
         "a record",
         RECORDS,
         |_, release| {
-            // The other chain finishes its block meanwhile.
+            // Let the other chain finish its block first.
             std::thread::sleep(Duration::from_millis(100));
             let (client, chain) = &chains[release];
             runtime.block_on(time_one_record(client, chain))
@@ -146,6 +146,7 @@ fn compare_stores(
                 file.write_all(&small::content(&format!("{name}/{block}")))
             })?;
             file.sync_all()?;
+
             let times = [
                 releases[release].timed(&["put", &input, &name])?,
                 releases[release].timed(&["get", &name, "-O", &output])?,
@@ -154,11 +155,13 @@ fn compare_stores(
             Ok(times)
         })?;
     }
+
     let connect = |release: &Release| {
         anyhow::Ok(runtime.block_on(Client::connect(&ClientConfig::load(&release.config())?))?)
     };
     let clients = [connect(&releases[0])?, connect(&releases[1])?];
     let bucket = Arc::new("b".parse()?);
+
     compare(
         report,
         ["put", "get"],
@@ -169,6 +172,7 @@ fn compare_stores(
             let begun = Instant::now();
             runtime.block_on(small::put(client.clone(), round.to_string()))?;
             let put = begun.elapsed();
+
             let begun = Instant::now();
             runtime.block_on(small::get(client, round.to_string()))?;
             Ok([put.as_secs_f64(), begun.elapsed().as_secs_f64()])
@@ -191,6 +195,7 @@ fn compare(
             times[release].push(measure(round, release)?);
         }
     }
+
     for (i, verb) in steps.into_iter().enumerate() {
         let [old, new] = times
             .each_ref()

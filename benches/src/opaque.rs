@@ -14,7 +14,7 @@ use crate::child::{Child, answer};
 use crate::report::Report;
 use crate::{env_or, median, memory, mib};
 
-/// Argument that starts this program as one of those validators.
+/// Argument that starts this program as a validator with an opaque load.
 pub(crate) const ROLE: &str = "opaque-validator";
 const WARM_UP: Duration = Duration::from_secs(5);
 /// Maximum number of warm-up periods to wait for the first envelope to be ordered.
@@ -36,6 +36,7 @@ pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
         "WMALL_ENVELOPES",
         COPIES / env_or("WMALL_VALIDATORS", 4).pow(2),
     ) as usize;
+
     runtime.spawn(async move {
         let ended = run_with_opaque_load(config, under_way, |took| {
             ORDERED.lock().unwrap().push(took.as_secs_f64() * 1e3)
@@ -43,6 +44,7 @@ pub(crate) fn validate(runtime: &Runtime, config: &Path) -> Result<()> {
         eprintln!("a validator has exited: {:?}", ended.await);
         std::process::exit(1)
     });
+
     answer(|| Ok(std::mem::take(&mut ORDERED.lock().unwrap())))?;
     std::process::exit(0)
 }
@@ -62,6 +64,7 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
             .join("validator.toml");
         validators.push(Child::start(&[ROLE, &config.display().to_string()], &[])?);
     }
+
     let what = format!(
         "opaque transactions of 512 B, {OPAQUE_AT_ONCE} per envelope, no RPC, {} validators",
         validators.len()
@@ -76,16 +79,19 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
                 .concat(),
         )
     };
+
     for _ in 0..WARM_UPS {
         if !ordered_within(WARM_UP)?.is_empty() {
             break;
         }
     }
+
     let started = Instant::now();
     let times = ordered_within(Duration::from_secs(env_or("WMALL_SECONDS", MEASURED)))?;
     ensure!(!times.is_empty(), "nothing was ordered");
     let rate = (times.len() * OPAQUE_AT_ONCE) as f64 / started.elapsed().as_secs_f64();
     let p50 = median(times);
+
     if validators.len() == 4 {
         report.number(&what, rate, 60_000.0, "/s");
         report.at_most(
@@ -97,6 +103,7 @@ pub(crate) fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
     } else {
         report.plain(&what, &format!("{rate:.0}/s"), &format!("p50 {p50:.0} ms"));
     }
+
     let peaks = validators
         .iter()
         .map(|validator| memory::peak(validator.pid()))

@@ -38,6 +38,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         .context("WMALL_OLD_BIN is not set; run `make bench BENCH=operators`")?;
     let old = Path::new(&old);
     let cluster = Cluster::up_by(old, &[], &["--metadata", "1", "--data", "3", "--pgs", "64"]);
+
     let mut nodes = Vec::new();
     for number in 0..NODES {
         nodes.push(
@@ -47,11 +48,13 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         );
     }
     cluster.run(&["pool", "create", "many", "--scheme", "3x", "--pgs", GROUPS]);
+
     let keys = nodes.iter().flat_map(|node| node.keys.clone()).collect();
     let mut living = JoinSet::new();
     nodes
         .into_iter()
         .for_each(|node| drop(living.spawn(node.live())));
+
     let is_up = |node: &serde_json::Value| node["state"] == "up";
     let all_up = |status: &serde_json::Value| {
         status["nodes"]
@@ -59,6 +62,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
             .is_some_and(|all| all.iter().all(is_up))
     };
     cluster.wait_status("all nodes are up", LIMIT * 2, all_up);
+
     let config = ClientConfig::load(Path::new(&cluster.config()))?;
     let store = Client::connect(&config).await?;
     let begun = Instant::now();
@@ -70,6 +74,8 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
 
     let old_call = status_call(&store).await?;
     let old_command = command(old, &cluster, "status")?;
+
+    // Upgrade the cluster to the current release.
     for node in cluster.nodes() {
         cluster.devnet("stop", &node, &[]);
         cluster.devnet("start", &node, &[]);
@@ -129,6 +135,7 @@ pub(crate) async fn run(report: &mut Report) -> Result<()> {
         50.0,
         "ms",
     );
+
     for scenario in ["add=2x4T@hall-1", "lose=rack-1", "lose-zone=hall-1"] {
         let begun = Instant::now();
         reader.page(&format!("/plan?{scenario}"));
@@ -176,6 +183,7 @@ async fn fill(
         .max_by_key(|(_, table)| table.rows.len())
         .map(|(id, _)| *id)
         .context("no pool")?;
+
     let member = Target::metadata(
         &"metadata-1".parse()?,
         &cluster.address("metadata-1").parse()?,
@@ -265,6 +273,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
         "cannot issue the node's certificate"
     );
     let endpoint = Endpoint::client(&Identity::load(Path::new(&identity))?)?;
+
     let disk = |disk: u8| {
         let own = [number.to_le_bytes()[0], disk]
             .repeat(8)
@@ -291,6 +300,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
         release: Release::own(),
         disks: (1..=DISKS).map(disk).collect::<Result<_>>()?,
     };
+
     let member = Target::metadata(
         &"metadata-1".parse()?,
         &cluster.address("metadata-1").parse()?,
@@ -310,6 +320,7 @@ async fn register(cluster: &Cluster, number: u16) -> Result<Node> {
     let Response::Registered(ids) = answer else {
         anyhow::bail!("unexpected response to the registration")
     };
+
     let keys = ids
         .iter()
         .map(|disk| disk.id)

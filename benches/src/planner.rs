@@ -46,6 +46,7 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
     };
     let candidates: Vec<Candidate> = (0..NODES).map(candidate).collect::<Result<_>>()?;
     let rows = propose_rows(&candidates, scheme.width(), PG_BITS, 7)?;
+
     let fact = |candidate: Candidate| {
         let disk = candidate.disk;
         let state = DiskState::Up;
@@ -65,6 +66,7 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
         )
     };
     let disks: BTreeMap<DiskId, DiskFact> = candidates.into_iter().map(fact).collect();
+
     let slot = |disk| SlotFact {
         disk,
         sources: Vec::new(),
@@ -79,6 +81,7 @@ fn snapshot() -> Result<(Snapshot, Scheme)> {
         slots: row.into_iter().map(slot).collect(),
     };
     let groups = rows.into_iter().enumerate().map(group).collect();
+
     Ok((
         Snapshot {
             disks,
@@ -96,6 +99,7 @@ fn lose(snapshot: &mut Snapshot, gone: impl Fn(&Candidate) -> bool) {
         fact.state = DiskState::Down;
         fact.down_since_ms = Some(0);
     }
+
     for slot in snapshot.groups.iter_mut().flat_map(|g| &mut g.slots) {
         if snapshot
             .disks
@@ -120,6 +124,7 @@ pub(crate) fn run() -> Result<Planner> {
         from_disk: 64,
         ..Budget::ALL
     };
+
     let mut plans = Vec::new();
     let mut moves = 0;
     for _ in 0..RUNS {
@@ -127,6 +132,7 @@ pub(crate) fn run() -> Result<Planner> {
         moves = plan_repairs(&zone_lost, &policy, &budget).moves.len();
         plans.push(begun.elapsed().as_secs_f64());
     }
+
     let mut node_lost = whole;
     lose(&mut node_lost, |c| c.node.as_str() == "data-3");
     let facts = |group: &GroupFact| GroupFacts {
@@ -140,6 +146,7 @@ pub(crate) fn run() -> Result<Planner> {
         chunks: CHUNKS / (1 << PG_BITS),
         ticketed: Vec::new(),
     };
+
     let mut grades = Vec::new();
     for _ in 0..RUNS {
         let begun = Instant::now();
@@ -150,6 +157,7 @@ pub(crate) fn run() -> Result<Planner> {
             "the node failure did not degrade any chunk"
         );
     }
+
     let time = |values| Duration::from_secs_f64(median(values));
     Ok(Planner {
         plan: time(plans),
@@ -168,6 +176,7 @@ pub(crate) fn encode() -> Result<(f64, f64)> {
     let stripe = Stripe::new("rs:4+2".parse()?)?;
     let code = ReedSolomon::new(4, 2).map_err(|e| anyhow::anyhow!("{e:?}"))?;
     let parts = [Bytes::from(chunk.clone())];
+
     let mut cut = Vec::new();
     let mut alone = Vec::new();
     for _ in 0..RUNS {
@@ -177,6 +186,7 @@ pub(crate) fn encode() -> Result<(f64, f64)> {
             std::hint::black_box(pieces.last().context("no piece")?);
         }
         cut.push((CHUNK * TIMES) as f64 / begun.elapsed().as_secs_f64());
+
         let data: Vec<&[u8]> = chunk.chunks(CHUNK / 4).collect();
         let mut parity = vec![vec![0u8; CHUNK / 4]; 2];
         let begun = Instant::now();

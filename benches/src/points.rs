@@ -23,7 +23,7 @@ use crate::{RUNS, env_or, median, memory, mib};
 const KEYS: usize = 1000;
 /// Approximate size of a transaction in bytes.
 const BYTES: usize = 256;
-/// Four TEA convert to one NOODLE.
+/// Units of TEA in each conversion. Four TEA convert to one NOODLE.
 const CONVERTED: u64 = 4;
 
 struct Shops<'a> {
@@ -43,7 +43,7 @@ fn award(reference: String, to: AccountId, units: u64) -> Entry {
     }
 }
 
-/// Sends up to 50 transactions of one key concurrently, and checks that they succeed.
+/// Sends transactions of one key, up to 50 at a time, and checks that they succeed.
 pub(crate) async fn send_all(client: &ChainClient, key: &KeyFile, bodies: &[Body]) -> Result<()> {
     for some in bodies.chunks(50) {
         let first = client.sign(key, some[0].clone()).await?.unsigned;
@@ -56,6 +56,7 @@ pub(crate) async fn send_all(client: &ChainClient, key: &KeyFile, bodies: &[Body
                 }))
                 .await
         };
+
         let done = futures_util::future::try_join_all((first.nonce..).zip(some).map(send)).await?;
         ensure!(
             done.iter().all(|proven| proven.receipt.code == 0),
@@ -80,6 +81,7 @@ impl Shops<'_> {
         let keys = (0..KEYS)
             .map(|_| KeyFile::generate())
             .collect::<Result<Vec<_>, _>>()?;
+
         let shop = &self.merchants[0];
         for some in keys.chunks(points::MAX_ENTRIES) {
             let units = CONVERTED * (self.count / KEYS + 2) as u64;
@@ -104,6 +106,7 @@ impl Shops<'_> {
         )
         .await?
         .rate;
+
         // Lets the last block become final, so that the caller can read its result.
         tokio::time::sleep(Duration::from_secs(2)).await;
         Ok(rate)
@@ -136,6 +139,7 @@ impl Shops<'_> {
         let employer: std::collections::BTreeMap<_, _> = staff()
             .flat_map(|(shop, own)| own.iter().map(|till| (till.public(), shop.account())))
             .collect();
+
         let hire = |till: &KeyFile| {
             members::Act::Delegate {
                 account: till.account(),
@@ -147,6 +151,7 @@ impl Shops<'_> {
         for (shop, own) in staff() {
             send_all(&self.client, shop, &Vec::from_iter(own.iter().map(hire))).await?;
         }
+
         let before = self.supply(3).await?;
         let awards = self.rate(&tills, |till, nonce| {
             let entry = award(
@@ -165,6 +170,7 @@ impl Shops<'_> {
             self.supply(3).await? - before > self.count as u64 / 5,
             "the awards failed"
         );
+
         for (shop, own) in staff() {
             send_all(
                 &self.client,
@@ -191,6 +197,7 @@ impl Shops<'_> {
             reference: String::new(),
         }
         .body();
+
         let conversions = self.rate(&keys, |_, _| convert.clone()).await?;
         ensure!(
             self.supply(1).await? - before > self.count as u64 * 9 / 10,
@@ -216,6 +223,7 @@ fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Resul
         )
     })?;
     out.flush()?;
+
     let [config, file, key] = [
         layout.client(),
         file,
@@ -229,6 +237,7 @@ fn import(devnet: &Devnet, (folder, binary): (&Path, &Path), rows: u64) -> Resul
             "--config", &config, "points", "import", &file, "--per", "1", "--key", &key,
         ],
     )?;
+
     ensure!(
         said.contains(&format!("recorded now: {rows};")),
         "the import is incomplete: {said}"
@@ -261,11 +270,13 @@ pub(crate) async fn run(
         merchants: merchants.collect::<Result<_, _>>()?,
         count,
     };
+
     let tea = shops.client.asset_by_symbol("TEA").await?.id;
     let mut runs = Vec::new();
     for _ in 0..RUNS {
         runs.push(shops.rates(tea).await?);
     }
+
     let rate = |kind: usize| median(runs.iter().map(|run| run[kind]).collect());
     for (kind, what) in [
         (1, "signed awards by staff keys, 4 validators"),
@@ -280,6 +291,7 @@ pub(crate) async fn run(
             0.5,
         );
     }
+
     let rows = env_or("WMALL_ROWS", 20_000);
     let small = import(devnet, places, rows)?;
     let large = import(devnet, places, 10 * rows)?;

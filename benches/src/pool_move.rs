@@ -24,11 +24,13 @@ async fn upload(store: &Client, bucket: &str, pool: &str) -> Result<f64> {
     store
         .create_bucket(bucket.parse()?, Some(&pool.parse()?), Default::default())
         .await?;
+
     let mut content = vec![0; FILES * FILE_BYTES];
     blake3::Hasher::new()
         .update(bucket.as_bytes())
         .finalize_xof()
         .fill(&mut content);
+
     let started = Instant::now();
     let files = stream::iter(content.chunks(FILE_BYTES).enumerate()).map(anyhow::Ok);
     files
@@ -50,7 +52,7 @@ async fn upload(store: &Client, bucket: &str, pool: &str) -> Result<f64> {
     Ok(rate(started))
 }
 
-/// Returns the bytes of the pieces on all disks, once released pieces have had time to go.
+/// Waits for released pieces to be deleted, and returns the bytes used on all disks.
 async fn held(store: &Client) -> Result<f64> {
     tokio::time::sleep(GRACE + Duration::from_secs(4)).await;
     Ok(store
@@ -63,7 +65,7 @@ async fn held(store: &Client) -> Result<f64> {
         .sum())
 }
 
-/// The devnet's upload grace. No piece is deleted sooner after its upload.
+/// The devnet's upload grace period. A piece is kept at least this long after its upload.
 pub(crate) const GRACE: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
@@ -71,12 +73,14 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     for (name, scheme) in [("hot", "3x"), ("cold", "rs:4+2")] {
         store.create_pool(name.parse()?, scheme.parse()?, 6).await?;
     }
+
     let [mut direct, mut moved, mut freed] = [const { Vec::new() }; 3];
     for run in 0..RUNS {
         direct.push(upload(&store, &format!("direct-{run}"), "cold").await?);
         let bucket = format!("moved-{run}");
         upload(&store, &bucket, "hot").await?;
         let before = held(&store).await?;
+
         let started = Instant::now();
         let objects = Selection {
             prefix: "f".into(),
@@ -97,8 +101,10 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         moved.push(rate(started));
+
         freed.push((before - held(&store).await?) / (3 * FILES * FILE_BYTES) as f64);
     }
+
     report.ratio(
         "move from 3x to rs:4+2",
         median(moved),

@@ -36,7 +36,7 @@ fn seconds<T>(work: impl FnOnce() -> T) -> f64 {
     started.elapsed().as_secs_f64()
 }
 
-/// Reports the median ratio of pairs of rates, the reference first.
+/// Reports the median ratio of pairs of rates. The first rate of each pair is the baseline.
 fn compare(
     report: &mut Report,
     (what, unit, reference): (&str, &str, &str),
@@ -62,6 +62,7 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
         ..PutOptions::default()
     };
     let clients = vec![(store.clone(), Arc::new(bucket.clone())); small::CLIENTS];
+
     let mut started = Instant::now();
     let mut per_second = |count: f64| {
         count
@@ -69,16 +70,19 @@ async fn rates(store: &Client, bucket: &BucketName, round: u64) -> Result<[f64; 
                 .elapsed()
                 .as_secs_f64()
     };
+
     store
         .put(&mut Generated::new(round, LARGE), &options)
         .await?;
     let put = per_second(mib(LARGE));
+
     store
         .get(&Source::Object(bucket.clone(), name), None)
         .await?
         .copy_to(&mut tokio::io::sink(), None)
         .await?;
     let get = per_second(mib(LARGE));
+
     small::each(&clients, prefix, (FILES, FILES), small::put).await?;
     let puts = per_second(FILES as f64);
     small::each(&clients, prefix, (3 * FILES, FILES), small::get).await?;
@@ -93,15 +97,18 @@ async fn buckets(devnet: &Devnet, report: &mut Report) -> Result<()> {
             .create_bucket(bucket.clone(), None, BucketRules::default())
             .await?;
     }
+
     let (owner, _) =
         ReaderKey::load_or_create(&ClientConfig::load(&devnet.layout().client())?.identity_dir)?;
     store.seal_bucket(&buckets[1], &owner).await?;
+
     let mut rounds = [[[0.0; 4]; 2]; PAIRS];
     for (round, pair) in rounds.iter_mut().enumerate() {
         for side in [round % 2, 1 - round % 2] {
             pair[side] = rates(&store, &buckets[side], round as u64).await?;
         }
     }
+
     let kinds = [
         ("sealed put of 512 MiB", " MiB/s"),
         ("sealed get of 512 MiB", " MiB/s"),
@@ -130,6 +137,7 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
     options.settings.index_blocks = 0;
     options.settings.channels = 1;
     let mut devnet = Devnet::up(folder, binary, &options).await?;
+
     let (idle, genesis) = if is_channel {
         ("", "channels/channel-1-genesis")
     } else {
@@ -137,6 +145,7 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
     };
     (1..=4).try_for_each(|number| devnet.stop(&format!("{idle}validator-{number}")))?;
     let chain = GenesisFiles::new(&folder.join(genesis)).load()?.id();
+
     let started = Instant::now();
     let work = Load {
         accounts: crate::ledger::ACCOUNTS,
@@ -150,6 +159,7 @@ async fn archived(folder: &Path, binary: &Path, is_channel: bool) -> Result<f64>
     }
     .await;
     let rate = work.count as f64 / started.elapsed().as_secs_f64();
+
     devnet.down()?;
     done.map(|_| rate)
 }
@@ -185,6 +195,7 @@ fn range_proofs(report: &mut Report) -> Result<()> {
             reference: String::new(),
             proof: Vec::new(),
         };
+
         let mut unsigned =
             Unsigned::new(&chain, owner, nonce, 0, shielded::Act::Move(action).body());
         add_proof(&mut unsigned, |binding| {
@@ -198,12 +209,14 @@ fn range_proofs(report: &mut Report) -> Result<()> {
         })?;
         all.push(unsigned);
     }
+
     let library = amount::library_batch(&claims);
     let all = Vec::from_iter(&all);
     ensure!(
         library() && Modules.verify_proofs(&all) == [true; PROOFS],
         "a proof is invalid"
     );
+
     let pairs = [(); 3 * PAIRS].map(|()| {
         [seconds(&library), seconds(|| Modules.verify_proofs(&all))]
             .map(|took| PROOFS as f64 / took)
@@ -221,7 +234,7 @@ fn range_proofs(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// The modules, without the search for proofs.
+/// A runtime that runs the modules, but does not search transactions for zero-knowledge proofs.
 struct WithoutProofs;
 
 impl Runtime for WithoutProofs {
@@ -259,6 +272,7 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
             .into_iter()
             .filter_map(|(key, value)| Some((key, value?))),
     );
+
     let body = assets::Act::Transfer {
         asset: AssetId(0),
         outputs: vec![(AccountId([2; 32]), 1)],
@@ -282,10 +296,12 @@ fn plain_transfers(report: &mut Report) -> Result<()> {
         proposal: none,
         transactions,
     };
+
     ensure!(
         u64::from(execute(&Modules, &state, &block)?.header.count) == COUNT,
         "a transfer was skipped"
     );
+
     let rate = |runtime: &dyn Runtime| COUNT as f64 / seconds(|| execute(runtime, &state, &block));
     let pairs = [(); 5 * PAIRS].map(|()| [rate(&WithoutProofs), rate(&Modules)]);
     compare(
@@ -309,6 +325,7 @@ pub(crate) async fn run(
     range_proofs(report)?;
     plain_transfers(report)?;
     buckets(devnet, report).await?;
+
     devnet.stop_all();
     let mut pairs = Vec::new();
     for _ in 0..3 {
@@ -318,6 +335,7 @@ pub(crate) async fn run(
             archived(&folder, binary, true).await?,
         ]);
     }
+
     compare(
         report,
         ("signed records of 512 B in a sealed archive", "/s", "plain"),

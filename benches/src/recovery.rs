@@ -80,6 +80,7 @@ pub(crate) async fn prove_segments(
     let last = segments.last().context("nothing is archived")?.last;
     let validator = EmptyValidator::new(folder, &genesis, &genesis_directory(devnet)?)
         .map_err(|e| anyhow!(e))?;
+
     let mut got = Vec::new();
     let mut proven = Vec::new();
     let mut bytes = 0;
@@ -94,6 +95,7 @@ pub(crate) async fn prove_segments(
                 .await?;
         }
         got.push(started.elapsed().as_secs_f64());
+
         let started = Instant::now();
         bytes = validator
             .prove_archive(config.clone(), last)
@@ -102,6 +104,7 @@ pub(crate) async fn prove_segments(
         proven.push(started.elapsed().as_secs_f64());
     }
     store.close().await;
+
     let [got, proven] = [got, proven].map(|seconds| bytes as f64 / median(seconds));
     let what = format!(
         "{:.0} MiB of segments fetched and verified by an empty validator",
@@ -115,6 +118,7 @@ pub(crate) async fn prove_segments(
 pub(crate) async fn wipe_and_recover(devnet: &mut Devnet, end: u64) -> Result<f64> {
     let name = status(devnet, 1).await?.name;
     devnet.kill(&name)?;
+
     let started = Instant::now();
     devnet.start(&name, true).await?;
     // The validator responds to status requests while it catches up.
@@ -142,6 +146,7 @@ pub(crate) async fn run(devnet: &mut Devnet, folder: &Path, report: &mut Report)
     )
     .await?;
     let end = wait_until_archived(devnet).await?;
+
     prove_segments(devnet, folder, report).await?;
     let seconds = wipe_and_recover(devnet, end).await?;
     let beside = format!("{end} blocks executed and written to its block log");

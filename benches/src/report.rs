@@ -61,6 +61,7 @@ impl Report {
         if wanted == 0.0 {
             return self.plain(what, &figure, &times);
         }
+
         let verdict = if calls.per_second >= wanted {
             "reached"
         } else {

@@ -1,5 +1,5 @@
-//! Measures a state of 100 million keys against one of a tenth that size: updates, memory, disk, restart and
-//! snapshot. It needs about 40 GiB of disk.
+//! Compares a state of 100 million keys with a state a tenth that size: updates, memory, disk,
+//! restart and snapshot. Needs about 40 GiB of disk.
 //!
 //! `WMALL_LEAVES=n` sets the size of the larger state.
 
@@ -43,12 +43,14 @@ pub(crate) fn genesis() -> Result<Genesis> {
 fn snapshot(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -> Result<()> {
     let trial = SnapshotTrial::new(folder, genesis.clone(), snapshots::leaves(leaves, false));
     let trial = trial.map_err(|error| anyhow!(error))?;
-    // The list of all keys, which only the benchmark needs, must not count.
+
+    // Exclude the list of all keys, which only the benchmark needs, from the peak memory.
     memory::reset_peak()?;
     let started = Instant::now();
     let files = trial.take().map_err(|error| anyhow!(error))?;
     let took = started.elapsed().as_secs_f64();
     let peak = memory::peak(std::process::id())?;
+
     let beside = format!(
         "{:.0} MiB, peak memory {:.0} MiB",
         mib(snapshots::bytes(files.iter())?),
@@ -59,6 +61,7 @@ fn snapshot(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) 
         &format!("{took:.1} s"),
         &beside,
     );
+
     drop(trial);
     Ok(std::fs::remove_dir_all(folder)?)
 }
@@ -74,6 +77,7 @@ fn measure(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -
         ..
     } = pages(folder, leaves, key)?;
     std::fs::remove_dir_all(folder)?;
+
     let what = format!("time per changed key, {leaves} keys");
     report.plain(
         &what,
@@ -87,6 +91,7 @@ fn measure(folder: &Path, genesis: &Genesis, leaves: u64, report: &mut Report) -
         &format!("{:.0} ms", restart.as_secs_f64() * 1e3),
         "",
     );
+
     snapshot(folder, genesis, leaves, report)?;
     Ok(micros)
 }
@@ -96,6 +101,7 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
     let genesis = &genesis()?;
     let leaves = env_or("WMALL_LEAVES", 100_000_000);
     let folder = folder.join("state");
+
     let small = measure(&folder, genesis, leaves / 10, report)?;
     let large = measure(&folder, genesis, leaves, report)?;
     report.at_most(

@@ -79,7 +79,8 @@ async fn list(client: &ChainClient, shop: &KeyFile, numbers: Range<u64>) -> Resu
     send_all(client, shop, &Vec::from_iter(bodies)).await
 }
 
-/// The kinds of search. Each takes its words from the name of a product, so it has at least one result.
+/// The kinds of search, as (label, number of words, whether a category is given). Each search takes
+/// its words from a product's name, so it has at least one result.
 const KINDS: [(&str, usize, bool); 3] = [
     ("one word", 1, false),
     ("two words", 2, false),
@@ -124,8 +125,10 @@ pub(crate) async fn run(devnet: &Devnet, report: &mut Report) -> Result<()> {
     let shop = KeyFile::load(&devnet.layout().root().join("accounts/merchant-1.key"))?;
     let products = env_or("WMALL_PRODUCTS", 2000).max(SEARCHES);
     client.mall_act(&shop, &Act::Open(terms())).await?;
+
     list(&client, &shop, 0..products).await?;
     let small = measure(&client).await?;
+
     list(&client, &shop, products..10 * products).await?;
     for ((kind, ..), (small, large)) in KINDS
         .iter()

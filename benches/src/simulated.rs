@@ -39,6 +39,7 @@ impl Simulated {
         let rows = &self.topology.pools.get(&self.pool).context("no pool")?.rows;
         let ours = (0..).zip(rows).filter(|(_, row)| self.is_ours(row));
         let groups: Arc<[u32]> = ours.map(|(group, _)| group).collect();
+
         let this = Arc::new(self);
         let mut running = JoinSet::new();
         for lane in 0..AT_ONCE as u64 {
@@ -50,6 +51,7 @@ impl Simulated {
                     let groups = groups.clone();
                     let commit =
                         tokio::task::spawn_blocking(move || maker.file(number, &groups)).await??;
+
                     let request = RequestId::new(now_ms(), random::bytes());
                     let call = MetadataRequest::Commit { request, commit }.into();
                     match this.endpoint.call(&this.member, &call, LIMIT).await? {
@@ -60,6 +62,7 @@ impl Simulated {
                 Ok(())
             });
         }
+
         running.join_all().await.into_iter().collect()
     }
 
@@ -78,6 +81,7 @@ impl Simulated {
             .pool
             .pg_bits;
         let upload = UploadId::new(now_ms(), random::bytes());
+
         // Chunks that are signed as one batch share a placement group, and so the same disks.
         let id = |n: u64| {
             let batch = number * (MAX_CHUNKS_PER_COMMIT / MAX_BATCH) as u64 + n / MAX_BATCH as u64;
@@ -90,6 +94,7 @@ impl Simulated {
         };
         let mut ids: Vec<ChunkId> = (0..MAX_CHUNKS_PER_COMMIT as u64).map(id).collect();
         let size = u64::from(MIN_CHUNK_SIZE) * MAX_CHUNKS_PER_COMMIT as u64;
+
         // The manifest block is placed by its hash. Vary a chunk ID until the block lands on simulated disks.
         let (file, block) = loop {
             let manifest = Manifest::new(size, MIN_CHUNK_SIZE, ids.clone())?;
@@ -106,12 +111,14 @@ impl Simulated {
             }
             ids[0].0[31] += 1;
         };
+
         let mut chunks = Vec::new();
         for some in ids.chunks(MAX_BATCH) {
             let some: Vec<_> = some.iter().map(|id| (*id, MIN_CHUNK_SIZE)).collect();
             chunks.extend(self.with_receipts(upload, &some)?);
         }
         chunks.extend(self.with_receipts(upload, &[block])?);
+
         let pool = self.pool;
         let chunk_size = MIN_CHUNK_SIZE;
         let object = None;
@@ -142,6 +149,7 @@ impl Simulated {
             .topology
             .row_of(self.pool, &chunks[0].0)
             .context("no replica set")?;
+
         let mut receipts: Vec<Vec<ReceiptProof>> = vec![Vec::new(); chunks.len()];
         for (slot, disk) in (0..).zip(&row.slots) {
             let incarnation = self
@@ -162,12 +170,14 @@ impl Simulated {
                 length,
             };
             let promises: Vec<Receipt> = chunks.iter().map(promise).collect();
+
             let signed = sign_together(&promises, &self.endpoint.cluster(), &self.keys[disk]);
             receipts
                 .iter_mut()
                 .zip(signed)
                 .for_each(|(all, signed)| all.push(signed.into_proof()));
         }
+
         let commit = |(&(id, length), receipts)| ChunkCommit {
             id,
             length,

@@ -46,10 +46,12 @@ async fn clients(devnet: &Devnet, bucket: &str) -> Result<Vec<(Client, Arc<Bucke
             wmall_proto::pool::BucketRules::default(),
         )
         .await?;
+
     let mut clients = Vec::new();
     for _ in 0..CLIENTS {
         clients.push(devnet.connect().await?);
     }
+
     let bucket = Arc::new(bucket);
     Ok(clients
         .into_iter()
@@ -69,10 +71,12 @@ where
     G: Future<Output = Result<()>> + Send + 'static,
 {
     each(clients, "warm", (WARM, FILES), put).await?;
+
     let at_first = switches()?;
     let puts = each(clients, "file", (FILES, FILES), put).await?;
     let between = switches()?;
     let gets = each(clients, "file", (FILES * GETS, FILES), get).await?;
+
     let of_puts = (between - at_first) as f64;
     let of_gets = (switches()? - between) as f64;
     Ok(Small {
@@ -154,6 +158,7 @@ where
             Ok(times)
         });
     }
+
     let mut times = Vec::new();
     while let Some(done) = running.join_next().await {
         times.extend(done??);

@@ -29,6 +29,7 @@ pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, 
         .map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes())
         .collect();
     keys.sort_unstable();
+
     let changed = keys.len() / CHANGED;
     keys.into_iter().enumerate().map(move |(n, key)| {
         let is_changed = is_second && n % (CHANGED / 10) == 0 && n / (CHANGED / 10) < changed;
@@ -39,12 +40,14 @@ pub(crate) fn leaves(count: u64, is_second: bool) -> impl Iterator<Item = (Key, 
     })
 }
 
+/// Uploads the files, and returns the seconds that the uploads took.
 async fn put(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
     let client = devnet.connect().await?;
     let options = PutOptions {
         ack: Ack::Quorum,
         ..PutOptions::default()
     };
+
     let started = Instant::now();
     for (_, path) in files {
         client
@@ -52,6 +55,7 @@ async fn put(devnet: &Devnet, files: &[(FileId, PathBuf)]) -> Result<f64> {
             .await?;
     }
     let took = started.elapsed().as_secs_f64();
+
     client.close().await;
     Ok(took)
 }
@@ -76,11 +80,13 @@ pub(crate) async fn run(devnet: &Devnet, folder: &Path, report: &mut Report) -> 
     let failed = |error: Box<dyn std::error::Error + Send + Sync>| anyhow!(error);
     let trial = SnapshotTrial::new(&folder.join("first"), genesis.clone(), leaves(count, false));
     let trial = trial.map_err(failed)?;
+
     let started = Instant::now();
     let first = trial.take().map_err(failed)?;
     let took = started.elapsed().as_secs_f64();
     let size = bytes(first.iter())?;
     let sent = put(devnet, &first).await?;
+
     let rate = |seconds: f64| mib(size) / seconds;
     let what = format!(
         "snapshot of {count} leaves, {:.0} MiB, taken and uploaded",

@@ -77,8 +77,9 @@ fn changed(round: u64, leaves: u64, key: Numbered) -> impl Iterator<Item = Key> 
 
 /// Measured cost of state updates.
 pub(crate) struct Cost {
-    /// Microseconds and bytes of changed pages, both per changed key.
+    /// Microseconds per changed key.
     pub(crate) micros: f64,
+    /// Bytes of changed pages per changed key.
     pub(crate) bytes: f64,
     /// Bytes written to files per changed key, including compaction.
     pub(crate) written: f64,
@@ -126,10 +127,12 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         disk.0.apply_owned(changes)?;
         Ok(bytes)
     };
+
     for some in keys(leaves, key).chunks(FILLED) {
         change(&mut some.iter().copied(), 0)?;
     }
     disk.0.flush();
+
     let started = Instant::now();
     let written_before = written()?;
     let mut bytes = 0;
@@ -137,11 +140,13 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         bytes += change(&mut changed(round, leaves, key), (round % 255) as u8 + 1)?;
     }
     let memory = memory::resident(std::process::id())?;
+
     // Flush, so that the measured interval both starts and ends with all pages on disk.
     disk.0.flush();
     let count = (CHANGES * rounds(leaves)) as f64;
     let micros = started.elapsed().as_secs_f64() * 1e6 / count;
     let written = (written()? - written_before) / count;
+
     let root = update(&disk, &Writes::new())?.root;
     drop(disk);
     let size = size_of_directory(folder)?;
@@ -151,6 +156,7 @@ pub(crate) fn pages(folder: &Path, leaves: u64, key: Numbered) -> Result<Cost> {
         update(&disk, &Writes::new())?.root == root,
         "the state root changed after a restart"
     );
+
     Ok(Cost {
         micros,
         bytes: bytes as f64 / count,
@@ -200,9 +206,11 @@ fn jellyfish(leaves: u64) -> Result<f64> {
         version += 1;
         Ok(())
     };
+
     for some in keys(leaves, key).chunks(FILLED) {
         change(&mut some.iter().copied())?;
     }
+
     let started = Instant::now();
     for round in 0..rounds(leaves) {
         change(&mut changed(round, leaves, key))?;
@@ -222,6 +230,7 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
         ..
     } = pages(&folder.join("state"), leaves, key)?;
     let of_account = pages(&folder.join("accounts"), leaves, key_of_account)?.micros;
+
     let what = format!("time per changed key, {leaves} keys, 10,000 changes per checkpoint");
     report.at_most(&what, micros, 8.0, "µs");
     report.at_most("same, for accounts with one asset", of_account, 8.0, "µs");
@@ -236,6 +245,7 @@ pub(crate) fn run(folder: &Path, report: &mut Report) -> Result<()> {
         &format!("{:.1} ms", restart.as_secs_f64() * 1e3),
         "",
     );
+
     // The Jellyfish tree is held entirely in memory, and a larger one would not fit.
     #[cfg(feature = "peers")]
     if leaves <= 10_000_000 {

@@ -31,6 +31,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         }
         .body()
     };
+
     let mut setup = vec![
         (
             council,
@@ -68,6 +69,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     setup
         .chunks(BLOCK)
         .try_for_each(|actions| ledger.run(actions).map(drop))?;
+
     let transfer = |number| assets::Act::Transfer {
         asset: AssetId(0),
         outputs: vec![(AccountId::of(&key(number + 1)), 1)],
@@ -79,6 +81,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
             .map(|_| Ok(ledger.run(&transfers)?.0))
             .collect::<Result<_>>()?,
     );
+
     ledger.now += PERIOD_MS;
     let mut closed = 0;
     let mut times = Vec::new();
@@ -88,6 +91,7 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         closed += count;
         times.push(millis);
     }
+
     report.plain(
         "closing 10,000 statements",
         &format!("{} blocks", times.len()),

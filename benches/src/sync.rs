@@ -26,6 +26,7 @@ pub(crate) fn run(
         anyhow::Ok((begun.elapsed().as_secs_f64(), memory))
     };
     wmall(&["bucket", "create", "sync"])?;
+
     let mut seconds = Vec::new();
     let mut peak = 0;
     for count in COUNTS {
@@ -38,9 +39,11 @@ pub(crate) fn run(
                 &content(&format!("{count}/{n}"))[..FILE_BYTES],
             )?;
         }
+
         // Let the files settle and reach the disk, so that neither is measured.
         rustix::fs::syncfs(std::fs::File::open(&source)?)?;
         std::thread::sleep(Duration::from_secs(1));
+
         let source = source.canonicalize()?.display().to_string();
         let copy = directory.canonicalize()?.join(format!("copy-{count}"));
         let copy = copy.display().to_string();
@@ -55,6 +58,7 @@ pub(crate) fn run(
             .fold(peak, u64::max);
         seconds.push(passes.map(|(seconds, _)| seconds));
     }
+
     for (i, pass) in ["upload", "without changes", "download"]
         .into_iter()
         .enumerate()

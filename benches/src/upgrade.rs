@@ -15,8 +15,10 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     let store = devnet.connect().await?;
     let files = put_small(&store).await?;
     wait(&store, "full redundancy", is_fully_redundant).await?;
+
     let over = Arc::new(AtomicBool::new(false));
     let before = gets(readers(devnet).await?, &files, (MEASURED, &over)).await?;
+
     let again = readers(devnet).await?;
     let names: Vec<String> = devnet
         .nodes()
@@ -36,6 +38,7 @@ pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> 
     replaced?;
     let during = during?;
     store.close().await;
+
     report.rate("gets of 64 KiB before the upgrade, 4 readers", &before, 0.0);
     report.rate("gets of 64 KiB during a rolling upgrade", &during, 0.0);
     let times = during.p99.as_secs_f64() / before.p99.as_secs_f64();

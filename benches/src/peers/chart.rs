@@ -2,9 +2,11 @@
 
 use std::fmt::Write;
 
-/// Pixels: the height of a row, the start of the bars, and the length of a pair's longer bar.
+/// Height of a row, in pixels.
 const ROW: usize = 46;
+/// Left edge of the bars, in pixels.
 const LEFT: f64 = 250.0;
+/// Length of a pair's longer bar, in pixels.
 const LONGEST: f64 = 300.0;
 
 pub(super) struct Bar {

@@ -39,6 +39,7 @@ pub(super) async fn start(
             .current_dir(&home);
         place.run(|| processes.start(&mut command, &folder.join(format!("{node}.log"))))?;
     }
+
     let on = |node: usize, arguments: &str| {
         let home = folder.join(node.to_string());
         let arguments: Vec<String> = arguments.split_whitespace().map(str::to_owned).collect();
@@ -60,6 +61,7 @@ pub(super) async fn start(
             Ok(String::from_utf8(output.stdout)?)
         }
     };
+
     until(|| on(0, "status")).await?;
     for (node, Node { site, rpc, .. }) in nodes.iter().enumerate() {
         let id = until(|| on(node, "node id -q")).await?;
@@ -72,10 +74,12 @@ pub(super) async fn start(
         if node > 0 {
             until(|| on(0, &format!("node connect {key}@{rpc}"))).await?;
         }
+
         let role = if node < NODES { "-c 20G" } else { "--gateway" };
         until(|| on(0, &format!("layout assign -z site-{site} {role} {key}"))).await?;
     }
     on(0, "layout apply --version 1").await?;
+
     let key = until(|| on(0, "key create bench")).await?;
     let field = |label: &str| {
         let line = key.lines().find_map(|line| line.trim().strip_prefix(label));
@@ -84,6 +88,7 @@ pub(super) async fn start(
     };
     let id = field("Key ID:")?;
     let secret = field("Secret key:")?;
+
     until(|| on(0, &format!("bucket create {}", s3::BUCKET))).await?;
     on(
         0,
@@ -93,13 +98,15 @@ pub(super) async fn start(
         ),
     )
     .await?;
+
     // Garage writes a response's header and body separately. With Nagle's algorithm, the body of a small get waits
     // 40 ms for the client's delayed acknowledgement.
     processes.disable_nagle()?;
     Ok((processes, (id, secret)))
 }
 
-/// Returns Garage's version. The conda-forge build reports only a commit, so its package record is read first.
+/// Returns Garage's version. The conda-forge build reports only a commit, so the version in its
+/// package record takes precedence.
 pub(super) fn release(garage: &Path) -> Result<String> {
     let records = garage
         .parent()
@@ -117,6 +124,7 @@ pub(super) fn release(garage: &Path) -> Result<String> {
                 .to_owned(),
         )
     });
+
     // `garage cargo:2.2.0 [features: …]`
     let printed = version(garage, "--version")?;
     let printed = printed

@@ -1,7 +1,8 @@
 //! `BENCH=gateway` compares the gateway with MinIO for `rs:4+2`, and with Ceph for `3x`. All stores have the same client,
 //! encryption on every connection, and fsync.
 //!
-//! `WMALL_RUNS=n` sets the number of rounds, and `WMALL_STORES` a part of `rs:4+2,MinIO,3x,Ceph`.
+//! `WMALL_RUNS=n` sets the number of rounds, and `WMALL_STORES` selects a subset of
+//! `rs:4+2,MinIO,3x,Ceph`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -94,7 +95,8 @@ impl Work {
     }
 }
 
-/// The wall time of a workload, and what the kernel has charged to the servers for it.
+/// The wall time of a workload, with the servers' CPU time and written bytes as counted by the
+/// kernel.
 #[derive(Clone, Copy)]
 struct Cost {
     seconds: f64,

@@ -16,7 +16,7 @@ use crate::small::CLIENTS;
 pub(super) const KEY: (&str, &str) = ("bench", "bench-secret");
 const REGION: &str = "us-east-1";
 
-/// The files have the names that MinIO expects.
+/// The paths of a self-signed certificate and its key. The files have the names that MinIO expects.
 pub(super) struct Https {
     pub(super) directory: PathBuf,
     pub(super) certificate: PathBuf,

@@ -1,4 +1,5 @@
-//! `BENCH=ranges` measures short ranges and listings through the gateway, and small requests beside slow transfers.
+//! `BENCH=ranges` measures short ranges and listings through the gateway, and small requests during
+//! slow transfers.
 
 use std::io::Write;
 use std::path::Path;
@@ -55,10 +56,12 @@ async fn beside_slow_transfers(
         }
         anyhow::Ok(median(times))
     };
+
     client
         .put(&"slow".into(), wmall_tests::bytes(1, 64 << 20).into())
         .await?;
     let usual = small("usual").await?;
+
     let (port, id, secret) = new_key(devnet).await?;
     let other = wmall_tests::s3::S3 {
         address: format!("{}:{port}", machine::address()),
@@ -70,6 +73,7 @@ async fn beside_slow_transfers(
             (0..500).map(|_| other.begin(&format!("{method} /{}/slow", s3::BUCKET), &[], length)),
         )
     };
+
     let uploads = open("PUT", 16 << 20);
     let sending = tokio::spawn(async move {
         for group in uploads.chunks(10).cycle() {
@@ -82,9 +86,11 @@ async fn beside_slow_transfers(
     });
     tokio::time::sleep(Duration::from_secs(2)).await;
     let _downloads = open("GET", 0);
+
     let loaded = small("loaded").await?;
     ensure!(!sending.is_finished(), "a slow upload was cut off");
     sending.abort();
+
     report.at_most(
         &format!(
             "small put and get beside 1,000 slow transfers: {loaded:.1} against {usual:.1} ms"
@@ -106,6 +112,7 @@ async fn timed(call: impl Future<Output = Result<()>>) -> Result<f64> {
 async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
     const CHUNK: u64 = DEFAULT_CHUNK_SIZE as u64;
     const SHORT: u64 = 16 << 10;
+
     s3::put_large(store).await?;
     let read = async |start: u64, length: u64| {
         let bytes = store
@@ -117,6 +124,7 @@ async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
         );
         Ok(())
     };
+
     let mut times: [Vec<f64>; 4] = Default::default();
     for chunk in (0..s3::LARGE).step_by(CHUNK as usize) {
         let somewhere =
@@ -131,6 +139,7 @@ async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
             times.push(timed(read(start, length)).await?);
         }
     }
+
     let [cold, whole, warm, whole_warm] = times.map(median);
     let fetch =
         format!("fetching the 4 MiB chunk: {whole:.2} ms; from the cache: {whole_warm:.2} ms");
@@ -149,16 +158,19 @@ async fn ranges(store: &AmazonS3, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Lists 1,000 common prefixes, below which lie 10,000 keys in one case and a million in the other.
+/// Times a listing of 1,000 common prefixes, first with 10,000 keys under them and then with a
+/// million.
 async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<()> {
     const PREFIXES: u64 = 1000;
     /// Time for the metadata nodes to finish the compactions that the import has started.
     const SETTLE: Duration = Duration::from_secs(20);
+
     let file = store
         .put(&mut &b"block"[..], &PutOptions::default())
         .await?
         .id;
     let many = env_or("WMALL_MILLION", 1_000_000);
+
     let list = async |keys: u64| {
         let page = s3
             .list_with_delimiter(Some(&keys.to_string().into()))
@@ -177,6 +189,7 @@ async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<
                 .await?,
         ))
     };
+
     let mut took = Vec::new();
     for keys in [10_000, many] {
         let name = async |n: u64| {
@@ -196,6 +209,7 @@ async fn listings(store: &Client, s3: &AmazonS3, report: &mut Report) -> Result<
         tokio::time::sleep(SETTLE).await;
         took.push(measure(keys).await?);
     }
+
     let what = format!(
         "first page of a delimiter listing, {many} keys ({:.1} ms) to 10,000 ({:.1} ms)",
         took[1], took[0]

@@ -36,12 +36,14 @@ impl<'a> Seaweed<'a> {
             processes: Processes::default(),
             master: ports()?,
         };
+
         let copies = format!("-defaultReplication={COPIES}");
         cluster.start(
             "master",
             cluster.master,
             &["-mdir=.", &copies, "-volumeSizeLimitMB=1024"],
         )?;
+
         let master = format!("-master={}", address(cluster.master));
         for server in 1..=3 {
             cluster.start(
@@ -50,6 +52,7 @@ impl<'a> Seaweed<'a> {
                 &["-dir=.", "-max=30", &master],
             )?;
         }
+
         let client = NativeClient {
             master: cluster.master[0],
             client: Client::new(),
@@ -64,6 +67,7 @@ impl<'a> Seaweed<'a> {
     fn start(&mut self, role: &str, [port, grpc]: [u16; 2], arguments: &[&str]) -> Result<()> {
         let home = self.directory.join(role);
         std::fs::create_dir_all(&home)?;
+
         let mut command = Command::new(self.weed);
         command
             .arg(role.split('-').next().unwrap_or(role))
@@ -82,6 +86,7 @@ pub(super) async fn native(weed: &Path, directory: &Path, files: usize) -> Resul
     let clients = vec![client; CLIENTS];
     // A new master rejects some requests while it creates its volumes.
     until(|| small::each(&clients, "warm", (32 * CLIENTS, files), NativeClient::put)).await?;
+
     let puts = small::each(&clients, "file", (files, files), NativeClient::put).await?;
     let gets = small::each(&clients, "file", (files, files), NativeClient::get).await?;
     Ok([puts.per_second, gets.per_second])
@@ -101,6 +106,7 @@ impl NativeClient {
         let url = format!("http://127.0.0.1:{}/dir/assign", self.master);
         let answer = self.client.get(url).send().await?.bytes().await?;
         let answer: serde_json::Value = serde_json::from_slice(&answer)?;
+
         let part = |key: &str| {
             answer[key]
                 .as_str()
@@ -118,6 +124,7 @@ impl NativeClient {
             .put(url)
             .header("content-type", form)
             .body(small::content(&name));
+
         let answer = put.send().await?;
         ensure!(
             answer.status().is_success(),
@@ -125,6 +132,7 @@ impl NativeClient {
             place,
             answer.text().await?
         );
+
         if let Ok(mut files) = self.files.lock() {
             files.insert(name, place);
         }

@@ -1,4 +1,4 @@
-//! Measures the store, the chain and Garage on simulated lines of 100 Mbit/s and 60 ms. Needs root.
+//! Measures the store, the chain and Garage on simulated links of 100 Mbit/s and 60 ms. Needs root.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -36,7 +36,8 @@ fn mbit(length: usize, mut transfer: impl FnMut()) -> f64 {
     length as f64 * 8e-6 / median_seconds(crate::RUNS as u64, |_| transfer())
 }
 
-/// Returns the slope of the median time between two delays, in which processor and disk time cancel out.
+/// Estimates the round trips that `work` needs, from its median times at two link delays. CPU and
+/// disk time cancel out in the difference.
 fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
     let [far, near] = [120, 60].map(|round_trip_ms| {
         wan.set(Quality {
@@ -48,7 +49,8 @@ fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
     (far - near) / 0.060
 }
 
-/// Returns the bytes between sites per byte of a large file, until the lines are quiet again.
+/// Returns the traffic between sites that `work` causes, as a multiple of the large file's size.
+/// Counts until the links are quiet again.
 fn copies(wan: &Wan, work: impl FnOnce()) -> f64 {
     let before = wan.sent_bytes();
     work();
@@ -91,9 +93,11 @@ fn s3_round_trips(wan: &Wan, site: usize, s3: &S3, bucket: &str) -> [f64; 2] {
 pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
     let sites = Sites::up(Quality::CITIES);
     sites.start_chain();
+
     // The clients are not at the leader's site.
     let [_, site, other] = sites.leader_and_followers();
     latency(&sites, site, report)?;
+
     let content = sites.random_file("large", LARGE);
     let get = |site| drop(sites.run(site, "get files/large -O /dev/null"));
     let mut traffic = |what: &str, wanted: f64, work: &dyn Fn()| {
@@ -109,6 +113,7 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
     });
     traffic("a get beside a copy", 2.0, &|| get(site));
     traffic("a get without a copy", 115.0, &|| get(OFFICE));
+
     sites.kill(&format!("data-{other}"));
     sites.random_file("missed", LARGE);
     sites.run(site, "put missed files/missed");
@@ -117,6 +122,7 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         sites.start(&format!("data-{other}"));
         sites.wait_repaired(site);
     });
+
     for (loss, wanted) in LOSSES {
         sites.wan.set(Quality {
             loss,
@@ -133,6 +139,7 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
             wanted,
         );
     }
+
     sites.wan.set(Quality::CITIES);
     report.at_most(
         "idle traffic of store, gateway and chain",
@@ -140,6 +147,7 @@ pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
         10.0,
         "kB/s",
     );
+
     drop(sites);
     if let Err(error) = compare_with_garage(directory, &content, report) {
         report.plain("Garage", &format!("{error:#}"), "");
@@ -157,10 +165,12 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
     let get = round_trips(wan, |n| {
         drop(sites.run(site, &format!("get files/{n} -O /dev/null")))
     });
+
     // The payer is not at the site of its account's home validator.
     let payer = sites.key("payer");
     let away = (usize::from(payer.account().0[0]) + 1) % SITES.len() + 1;
     let by_cli = round_trips(wan, |_| _ = sites.pay(away));
+
     let config = ClientConfig::load(&sites.path("net/client.toml"))?
         .chain
         .context("no chain")?;
@@ -183,6 +193,7 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
             )
         })
     });
+
     for (what, figure, wanted) in [
         ("S3 GET", s3_get, 2.0),
         ("S3 PUT", s3_put, 4.0),
@@ -196,7 +207,8 @@ fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Garage has a storage node at each of three sites, and a gateway node at the office. It uses the host's TCP settings.
+/// Measures Garage with a storage node at each of three sites, and a gateway node at the office.
+/// Garage uses the host's TCP settings.
 fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) -> Result<()> {
     let program = super::program("garage").context("not installed; run `make peers`")?;
     let wan = Wan::up(Quality::CITIES);
@@ -206,8 +218,9 @@ fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) ->
         s3: 3900,
     });
     let (_processes, key) = Runtime::new()?.block_on(garage::start(&program, directory, &nodes))?;
-    // It prefers near nodes once it has measured them.
+    // Give Garage time to measure its latencies, so that it prefers nearby nodes.
     std::thread::sleep(Duration::from_secs(20));
+
     let s3 = S3 {
         address: "127.0.0.1:3900".into(),
         key: Some(key),
@@ -224,10 +237,12 @@ fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) ->
             "",
         )
     };
+
     add("idle traffic", kilobytes_per_second(&wan, 20), "kB/s");
     let [put, get] = s3_round_trips(&wan, 2, &s3, "bench");
     add("S3 GET", get, "round trips");
     add("S3 PUT", put, "round trips");
+
     let get = |site, name: &str| drop(at(site, || s3.call(&format!("GET /bench/{name}")).is(200)));
     let put =
         |name: &str, content: &[u8]| drop(at(2, || s3.put(&format!("/bench/{name}"), content)));
@@ -246,6 +261,7 @@ fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) ->
         100.0 * copies(&wan, || get(OFFICE, "large")),
         "% of the file",
     );
+
     for (loss, _) in LOSSES {
         wan.set(Quality {
             loss,

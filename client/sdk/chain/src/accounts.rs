@@ -21,7 +21,7 @@ pub(crate) struct ProvenState {
     pub(crate) time: Time,
 }
 
-/// The value at one key, if there is one, and the state that contains it.
+/// The value at a key, or `None` if the key is absent, and the state against which that was proven.
 pub(crate) type Entry = (Option<Vec<u8>>, ProvenState);
 
 fn not_proven(why: impl ToString) -> ChainError {
@@ -95,6 +95,7 @@ impl ChainClient {
         id: &AccountId,
     ) -> Result<(Vec<Holding>, u64), ChainError> {
         match client.account_proof((*id).into()).await {
+            // The account has too many assets for one proof, so read them in pages.
             Err(CallError::Call(error)) if error.code() == ApiCode::OutOfBounds as i32 => {}
             response => {
                 let view = response.map_err(failed)?;
@@ -103,6 +104,7 @@ impl ChainClient {
                 return Ok((found.map_err(not_proven)?.1, state.height));
             }
         }
+
         let (mut page, mut height) = self.page_at(client, id, None).await?;
         let mut holdings = std::mem::take(&mut page.holdings);
         while let Some(from) = page.next {
@@ -111,6 +113,7 @@ impl ChainClient {
             height = height.min(at);
             holdings.append(&mut page.holdings);
         }
+
         holdings.sort_by_key(|holding| holding.asset);
         Ok((holdings, height))
     }
@@ -125,6 +128,7 @@ impl ChainClient {
             .account_page((*id).into(), from.map(Hex))
             .await
             .map_err(failed)?;
+
         let state = self.state_of(client, &view).await?;
         let page =
             decode::<AccountProof>(&view.proof.0)?.verify_page(&state.root, id, from.as_ref());
@@ -146,6 +150,7 @@ impl ChainClient {
                 .map_err(failed)?;
             self.entry_of(&client, &view, key).await
         };
+
         match self.network.inquire(first, request).await {
             Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key),
             found => found,
@@ -189,6 +194,7 @@ impl ChainClient {
     ) -> Result<ProvenState, ChainError> {
         let certified: CertifiedCheckpoint = decode(&view.checkpoint.0)?;
         self.network.verify(client, &certified).await?;
+
         let Checkpoint {
             sequence,
             time,
@@ -213,6 +219,7 @@ impl ChainClient {
         if !failure.is_unconfirmed() {
             return matches!(failure, ChainError::NotFound(_));
         }
+
         let statuses: Vec<_> = self
             .statuses()
             .await
@@ -232,6 +239,7 @@ impl ChainClient {
                  first block; any transaction makes one, such as the decision `wmall chain council seats`";
             return Err(ChainError::NotFound(why.into()));
         }
+
         let writes =
             wmall_chain_runtime::launch(&self.network.genesis, &self.sections, &BTreeMap::new());
         let writes = writes
@@ -240,6 +248,7 @@ impl ChainClient {
         let state: BTreeMap<_, _> = writes
             .filter_map(|(key, value)| Some((key, value?)))
             .collect();
+
         let root = state_root(&state);
         let state: Vec<_> = state.into_iter().collect();
         Ok((

@@ -52,9 +52,11 @@ impl ChainClient {
                 )));
             }
         }
+
         let last = *heights.end();
         let client = self.network.final_up_to(last).await?;
         let mut light = None;
+
         if let Some(trusted) = trusted {
             let now = self
                 .network
@@ -68,6 +70,7 @@ impl ChainClient {
                 return Err(ChainError::NotProven(why));
             }
         }
+
         let mut sum = Audited {
             blocks: 0,
             transactions: 0,
@@ -88,10 +91,12 @@ impl ChainClient {
                     "block {height} does not link to the previous block"
                 )));
             }
+
             before = Some(header.hash());
             sum.blocks += 1;
             progress(sum.blocks);
         }
+
         for (address, other) in self.network.proven_hashes(last).await {
             if before.is_some_and(|hash| hash != other) {
                 return Err(ChainError::forked(&format!(
@@ -99,12 +104,13 @@ impl ChainClient {
                 )));
             }
         }
+
         sum.last = before.map(|hash| hash.into());
         Ok(sum)
     }
 
-    /// Downloads and verifies blocks in order, and passes each to `visit` until that returns false. The token must be an
-    /// auditor's.
+    /// Downloads and verifies blocks in order, and passes each to `visit` until `visit` returns
+    /// false. Requires an auditor's token.
     ///
     /// # Errors
     ///
@@ -134,7 +140,8 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::Refused`] if the validator is of an earlier release or is busy, or the token is not an auditor's.
+    /// [`ChainError::Refused`] if the validator runs an earlier release or is busy, or the token is
+    /// not an auditor's.
     pub async fn broken_invariant(&self) -> Result<Option<String>, ChainError> {
         self.network
             .dial_for_long_call()

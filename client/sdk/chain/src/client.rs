@@ -38,6 +38,7 @@ impl Following {
             .next()
             .await?
             .map_err(|e| ChainError::Unreachable(e.to_string()));
+
         if let Ok(EntryView { place, .. }) = &entry {
             self.next = PlaceView {
                 index: place.index.saturating_add(1),
@@ -85,8 +86,8 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::Genesis`] if the genesis is unreadable or invalid, [`ChainError::Access`] if the CA
-    /// certificates or the token are.
+    /// [`ChainError::Genesis`] if the genesis is unreadable or invalid, [`ChainError::Access`] if
+    /// the CA certificates or the token are unreadable or invalid.
     ///
     /// # Examples
     ///
@@ -123,8 +124,9 @@ impl ChainClient {
         }
     }
 
-    /// Lets a client with a visitor's token act for the session of an anonymous credential: it can then read the
-    /// account of `key`, and send that account's enrolment, payments and votes. Call it once, before the first request.
+    /// Lets a client with a visitor's token act for the session of an anonymous credential. The
+    /// client can then read the account of `key`, and send that account's enrolment, payments and
+    /// votes. Call this once, before the first request.
     #[must_use]
     pub fn with_session(self, key: &wmall_chain_api::KeyFile) -> Self {
         self.network.dialer.set_session(key);
@@ -168,7 +170,7 @@ impl ChainClient {
         &self.network.validators
     }
 
-    /// Like [`Self::any`], for one validator.
+    /// Like [`Self::any`], but connects to the given validator.
     ///
     /// # Errors
     ///
@@ -182,7 +184,8 @@ impl ChainClient {
         self.connect(self.network.nearest().await).await
     }
 
-    /// Like [`Self::any`], and prefers a validator that indexes the whole chain and has reached `final_height`.
+    /// Like [`Self::any`], but prefers a validator that indexes the whole chain and has reached
+    /// `final_height`.
     ///
     /// # Errors
     ///
@@ -194,6 +197,7 @@ impl ChainClient {
                 .map_or(u64::MAX, |first| first.saturating_sub(1));
             unindexed.saturating_add(final_height.saturating_sub(status.final_height))
         };
+
         self.network.dialer.detach(
             self.network
                 .choose(self.network.nearest().await, lacks)
@@ -353,6 +357,7 @@ impl ChainClient {
                 "the proof is for a different transaction".into(),
             ));
         }
+
         let (light, _) = self
             .network
             .light_at(client, receipt.checkpoint.checkpoint.epoch.0)

@@ -1,4 +1,4 @@
-//! Reads contracts, and tries their calls. The planner sends them.
+//! Reads contracts and simulates their calls. Calls are sent through the planner.
 
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::contracts::{
@@ -33,13 +33,15 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::Refused`] if the token may not read the key. Only an auditor's token can prove that one is absent.
+    /// [`ChainError::Refused`] if the token may not read the key. Only an auditor's token can prove
+    /// that a key is absent.
     pub async fn contract_value(&self, id: u32, key: &str) -> Result<Option<String>, ChainError> {
         let slot = self.latest_entry(&SLOTS, &slot_position(id, key)).await?;
         Ok(slot.filter(|slot| slot.key == key).map(|slot| slot.value))
     }
 
-    /// Runs a call at the validator that is furthest ahead, without any effect. The result has no proof.
+    /// Simulates a call at the validator that is furthest ahead. The call has no effect, and the
+    /// result has no proof.
     ///
     /// # Errors
     ///
@@ -54,6 +56,7 @@ impl ChainClient {
             caller,
             at_ms: now_ms(),
         };
+
         match self
             .run_query_from(self.newest_final().await.unwrap_or(0), query)
             .await?
@@ -70,7 +73,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns the action for a call, with a limit from a trial. With a reference, a retry has no further effect.
+    /// Returns the action for a call, with a work limit found by simulating the call. A non-empty
+    /// `reference` makes the action idempotent.
     ///
     /// # Errors
     ///
@@ -92,6 +96,7 @@ impl ChainClient {
                 .limit
                 .min(MAX_LIMIT)
         };
+
         Ok(Act::Call {
             call,
             limit,

@@ -46,7 +46,7 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if there is none with this id.
+    /// [`ChainError::NotFound`] if no proposal has this id.
     pub async fn proposal(&self, id: u64) -> Result<Proposal, ChainError> {
         let found = self.table_entry(&PROPOSALS, &Position(id.into())).await?;
         found.ok_or_else(|| {
@@ -144,7 +144,8 @@ impl ChainClient {
         self.run_query(queries::Proposals { from }).await
     }
 
-    /// Returns the result code of a proposal that passed but was not executed. Before protocol 4 there is none.
+    /// Returns the result code of a proposal that passed but was not executed. Always `None` before
+    /// protocol 4.
     ///
     /// # Errors
     ///
@@ -153,6 +154,7 @@ impl ChainClient {
         if self.protocol().await? < 4 {
             return Ok(None);
         }
+
         self.table_entry(
             &wmall_chain_runtime::gov::PROPOSAL_FAILURES,
             &Position(id.into()),

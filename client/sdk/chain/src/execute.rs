@@ -58,7 +58,8 @@ impl SendError {
         }
     }
 
-    /// Returns the cause, which then names a transaction that is in doubt. A timeout already does.
+    /// Converts to the underlying error, and adds the id of an in-doubt transaction to its message.
+    /// A timeout error already contains the id.
     pub(crate) fn into_cause(self) -> ChainError {
         match (self.error, self.in_doubt) {
             (ChainError::NotProven(why), Some((id, _))) => {
@@ -75,6 +76,7 @@ impl SendError {
 fn claim(id: &TransactionId) -> Result<Option<std::os::unix::net::UnixDatagram>, ()> {
     use std::os::linux::net::SocketAddrExt;
     use std::os::unix::net::{SocketAddr, UnixDatagram};
+
     let name = SocketAddr::from_abstract_name(format!("wmall-transaction-{}", Hex(id.0)));
     match name.and_then(|name| UnixDatagram::bind_addr(&name)) {
         Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(()),
@@ -143,7 +145,8 @@ impl ChainClient {
         self.execute_sponsored(key, None, body, until).await
     }
 
-    /// Like [`Self::execute`]. A `sponsor` signs too, pays the fee, and lends its permit on a restricted chain.
+    /// Like [`Self::execute`], with an optional `sponsor`. The sponsor co-signs and pays the fee.
+    /// On a restricted chain, the transaction uses the sponsor's permit.
     ///
     /// # Errors
     ///
@@ -179,15 +182,18 @@ impl ChainClient {
                 error,
                 in_doubt: None,
             })?;
+
             let unsigned = &attempt.transaction.unsigned;
             let id = unsigned.id();
             let Ok(_claim) = claim(&id) else { continue };
+
             let sending = async {
                 match self
                     .send_before(&attempt.transaction, until, deadline)
                     .await
                 {
-                    // Keeps waiting for the proof that lets the operation be signed again.
+                    // Wait until the deadline, so that `until_void` has time to prove that signing
+                    // again is safe.
                     Err(Unsent::NonceUsed(_)) => {
                         tokio::time::sleep_until(deadline.into()).await;
                         Err(ChainError::Timeout {
@@ -198,6 +204,7 @@ impl ChainClient {
                     sent => sent.map_err(ChainError::from),
                 }
             };
+
             tokio::select! {
                 sent = sending => {
                     let acknowledged = sent.map_err(|error| SendError::of(error, unsigned))?;
@@ -205,6 +212,7 @@ impl ChainClient {
                 }
                 () = self.until_void(&attempt) => {}
             }
+
             if Instant::now() >= deadline {
                 let why = "the operation was not executed: other transactions of this account kept taking its \
                      nonce until the timeout";
@@ -222,6 +230,7 @@ impl ChainClient {
         for first in self.home(&attempt.transaction.unsigned.sender).await.. {
             tokio::time::sleep(pause).await;
             pause = MAX_PAUSE.min(pause * 3 / 2);
+
             if let Ok(client) = self.connect(first).await
                 && self.is_void(&client, attempt).await.unwrap_or(false)
             {
@@ -230,6 +239,8 @@ impl ChainClient {
         }
     }
 
+    /// Returns whether the attempt is proven void: either it has expired with its nonce unused, or
+    /// another transaction has used the nonce.
     async fn is_void(&self, client: &WsClient, attempt: &Prepared) -> Result<bool, ChainError> {
         let unsigned = &attempt.transaction.unsigned;
         let view = client
@@ -240,6 +251,7 @@ impl ChainClient {
             .entry_of(client, &view, &account_key(&unsigned.sender))
             .await?;
         let account: Option<Account> = account.map(|account| decode(&account)).transpose()?;
+
         if account
             .and_then(|account| account.nonce(unsigned.lane))
             .unwrap_or(0)
@@ -247,6 +259,7 @@ impl ChainClient {
         {
             return Ok(state.time.0 > unsigned.valid_until_ms);
         }
+
         // The nonce is used. The blocks since the anchor show whether this attempt used it.
         let mut first = 1;
         if let Some(anchor) = &attempt.anchor {
@@ -255,6 +268,7 @@ impl ChainClient {
                 .light_at(client, anchor.checkpoint.epoch.0)
                 .await?;
             light.check(anchor, &wmall_rbft::Zip215)?;
+
             // Retired validators could sign an anchor beyond the end of their epoch, and hide later blocks.
             let end = self
                 .network
@@ -263,6 +277,7 @@ impl ChainClient {
                 .unwrap_or(u64::MAX);
             first = anchor.checkpoint.sequence.0.min(end).saturating_add(1);
         }
+
         is_absent(client, &unsigned.id(), first, &decode(&view.checkpoint.0)?).await
     }
 }
@@ -275,6 +290,8 @@ async fn is_absent(
     first: u64,
     last: &CertifiedCheckpoint,
 ) -> Result<bool, ChainError> {
+    // Walk backwards from the checkpoint, so that each header is verified by a hash that is already
+    // trusted.
     let mut height = last.checkpoint.sequence.0;
     let mut hash = last.checkpoint.block;
     while height >= first {
@@ -288,6 +305,7 @@ async fn is_absent(
                 "the validator returned fewer final blocks than requested".into(),
             ));
         }
+
         for block in blocks.iter().rev() {
             let header: Header = decode(&block.header.0)?;
             let ids: Vec<Digest> = block.transactions.iter().map(|id| Digest(id.0)).collect();
@@ -299,6 +317,7 @@ async fn is_absent(
             if ids.contains(&Digest(id.0)) {
                 return Ok(false);
             }
+
             height -= 1;
             hash = header.parent;
         }

@@ -19,6 +19,7 @@ pub(crate) struct FileParts {
     modified: Option<SystemTime>,
     /// The hash of each part as it was when the topic was computed.
     hashes: Vec<blake3::Hash>,
+    /// BLAKE3 hash of the whole file, in hex.
     pub(crate) topic: String,
     pub(crate) bytes: u64,
     pub(crate) count: u32,
@@ -38,6 +39,7 @@ impl FileParts {
         let metadata = file.metadata().map_err(failed)?;
         let too_long = |_| ChainError::Refused(format!("{} is too large", path.display()));
         let count = u32::try_from(metadata.len().div_ceil(PART as u64).max(1)).map_err(too_long)?;
+
         let mut hasher = blake3::Hasher::new();
         let mut hashes = Vec::new();
         let mut data = Vec::new();
@@ -50,6 +52,7 @@ impl FileParts {
             hasher.update(&data);
             hashes.push(blake3::hash(&data));
         }
+
         let topic = hasher.finalize().to_hex().to_string();
         let bytes = hasher.count();
         let this = Self {
@@ -79,7 +82,8 @@ impl FileParts {
         }
     }
 
-    /// Returns the record data of a part. Fails rather than return bytes that do not belong to the topic.
+    /// Returns the record data of a part. Fails if the part has changed since the topic was
+    /// computed.
     pub(crate) fn part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
         let at = u64::from(number) * PART as u64;
         let mut data = [number.to_le_bytes(), self.count.to_le_bytes()].concat();
@@ -87,6 +91,7 @@ impl FileParts {
             8 + self.bytes.saturating_sub(at).min(PART as u64) as usize,
             0,
         );
+
         match self.file.read_exact_at(&mut data[8..], at) {
             Ok(()) if self.hashes.get(number as usize) == Some(&blake3::hash(&data[8..])) => {
                 Ok(data)
@@ -125,10 +130,13 @@ mod tests {
             blake3::hash(&vec![1; PART + 10]).to_hex().as_str()
         );
         assert_eq!((parts.count, parts.part(1).unwrap().len()), (2, 18));
+
         file.as_file().write_all_at(&[2], 5).unwrap();
         assert!(parts.part(0).unwrap_err().is_changed());
+
         file.as_file().set_len(PART as u64 + 11).unwrap();
         assert!(parts.part(1).is_ok() && parts.check_unchanged().unwrap_err().is_changed());
+
         file.as_file().set_len(PART as u64).unwrap();
         assert!(parts.part(1).unwrap_err().is_changed());
     }

@@ -25,7 +25,8 @@ use crate::signing::{VALID_MS, chain_time};
 /// Number of nonce lanes used to send parts, and number of parts in flight per lane.
 const LANES: u8 = 8;
 const PARTS_PER_LANE: usize = 32;
-/// Number of parts per request. TCP carries them within the timeout even on a long, lossy link.
+/// Number of parts per request: few enough to arrive within the timeout even on a lossy link with
+/// high latency.
 const PARTS_PER_CALL: usize = 8;
 /// Number of history entries per request.
 const PAGE: u32 = PARTS_PER_CALL as u32;
@@ -71,6 +72,7 @@ impl FileParts {
                     found.entry(number).or_insert(entry.place.height);
                 }
             }
+
             from = page.next;
             if page.entries.len() < PAGE as usize {
                 return Ok(from);
@@ -96,6 +98,7 @@ async fn indexed_page(
             Ok(page) => return Ok(page),
             Err(error) => failed(error),
         };
+
         let first = client.status().await.map_err(failed)?.first_indexed;
         let first = first
             .filter(|first| *first > from.height.max(1))
@@ -116,6 +119,7 @@ async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<
             .wait(id, Stage::Final, ROUND.as_millis() as u64)
             .await
             .map_err(failed)?;
+
         let block = PlaceView {
             height: view.height.unwrap_or(0),
             index: 0,
@@ -149,6 +153,7 @@ impl ChainClient {
         let mut sent = 0;
         let mut refused = String::new();
         let mut moved = Instant::now();
+
         loop {
             let before = found.len();
             from = parts
@@ -156,6 +161,7 @@ impl ChainClient {
                 .await?;
             parts.check_unchanged()?;
             progress(found.len() as u64 * PART as u64);
+
             let missing: Vec<u32> = (0..parts.count)
                 .filter(|number| !found.contains_key(number))
                 .collect();
@@ -176,6 +182,7 @@ impl ChainClient {
                     blocks: first.zip(last),
                 });
             }
+
             if found.len() > before {
                 moved = Instant::now();
             } else if moved.elapsed() > self.network.timeout.max(ROUND) {
@@ -186,6 +193,7 @@ impl ChainClient {
                 );
                 return Err(ChainError::Refused(why));
             }
+
             let (taken, why) = self.send_parts(key, &parts, from, &missing).await?;
             sent += taken;
             refused = why.map_or(String::new(), |why| format!("; last rejection: {why}"));
@@ -207,6 +215,7 @@ impl ChainClient {
             .find(&client, PlaceView::default(), &mut known)
             .await?;
         let heights: BTreeSet<u64> = known.values().copied().collect();
+
         let mut proven = BTreeSet::new();
         let mut followed = None;
         for height in &heights {
@@ -224,6 +233,7 @@ impl ChainClient {
                 }
             }
         }
+
         if proven.len() < parts.count as usize {
             let why = format!(
                 "the indexed blocks contain only {} of the file's {} parts",
@@ -232,6 +242,7 @@ impl ChainClient {
             );
             return Err(ChainError::NotFound(why));
         }
+
         let blocks = heights.first().copied().zip(heights.last().copied());
         Ok(IngestedFile {
             topic: parts.topic,
@@ -261,6 +272,7 @@ impl ChainClient {
                 .body(),
             )
         };
+
         // No part costs more than the first.
         let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
         let client = self.indexed(from).await?;
@@ -270,6 +282,7 @@ impl ChainClient {
             .map_err(failed)?
             .nonces;
         let until = chain_time(&client).await? + VALID_MS;
+
         let mut taken = 0;
         let mut last = Vec::new();
         let mut refused = None;
@@ -294,6 +307,7 @@ impl ChainClient {
                 .iter()
                 .map(|t| t.unsigned.id().into())
                 .collect();
+
             let mut answers = Vec::new();
             for some in transactions.chunks(PARTS_PER_CALL) {
                 let bytes = some
@@ -302,6 +316,7 @@ impl ChainClient {
                     .collect();
                 answers.extend(client.submit(bytes).await.map_err(failed)?);
             }
+
             let accepted = answers
                 .iter()
                 .take_while(|answer| answer.refused.is_none())
@@ -313,6 +328,7 @@ impl ChainClient {
                 .or(refused);
             last.extend(accepted.checked_sub(1).and_then(|at| ids.get(at)).copied());
         }
+
         if last.is_empty() {
             // The mempool is full, or still holds the parts of an earlier round.
             tokio::time::sleep(Duration::from_millis(500)).await;

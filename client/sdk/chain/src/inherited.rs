@@ -25,6 +25,8 @@ impl ChainClient {
         }
     }
 
+    /// Returns an account's inherited holdings, or only its holding of `asset`, as F + 1 validators
+    /// report them.
     pub(crate) async fn inherited(
         &self,
         account: &AccountId,
@@ -35,13 +37,15 @@ impl ChainClient {
             client.inherited_holdings(id, asset).await.map_err(failed)
         };
         let holdings = self.network.agree(UNPROVEN, request).await?;
+
         holdings
             .iter()
             .map(|holding| Ok(decode(&holding.0)?))
             .collect()
     }
 
-    /// Returns a page of the balances that all accounts have inherited. It needs an auditor's token.
+    /// Returns a page of the balances that all accounts have inherited. Requires an auditor's
+    /// token.
     ///
     /// # Errors
     ///

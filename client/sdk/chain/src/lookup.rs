@@ -32,12 +32,13 @@ pub struct TransactionStatus {
     pub height: Option<u64>,
     /// The receipt of a final transaction.
     pub receipt: Option<FinalReceipt>,
-    /// A final transaction itself. Validators of older releases do not return it.
+    /// The transaction itself, if it is final. Validators of older releases do not return it.
     pub transaction: Option<Transaction>,
     /// Validators that did not respond. They may hold a transaction that the others do not know.
     pub unreachable: Vec<Address>,
 }
 
+/// Orders the states from least to most advanced.
 fn rank(state: TransactionState) -> u8 {
     match state {
         TransactionState::Unknown => 0,
@@ -55,6 +56,7 @@ async fn lookup(client: &WsClient, id: Hex) -> Result<LookupView, ChainError> {
         Err(CallError::Call(error)) if error.code() == METHOD_NOT_FOUND_CODE => {}
         response => return response.map_err(failed),
     }
+
     let state = match client
         .transaction(id)
         .await
@@ -95,6 +97,7 @@ impl ChainClient {
                 (validator, response.await)
             });
         }
+
         let mut witnesses = self.network.witnesses();
         let mut unreachable = Vec::new();
         let mut best = None;
@@ -115,6 +118,7 @@ impl ChainClient {
                 }
             }
         }
+
         let best = best.ok_or(error)?;
         if rank(best.state) < rank(TransactionState::Pending) && !witnesses.suffice() {
             let why = best
@@ -124,18 +128,22 @@ impl ChainClient {
                 "no responding node has transaction {id}{why}"
             ))));
         }
+
         Ok(TransactionStatus {
             unreachable,
             ..best
         })
     }
 
+    /// Returns the status that one validator reports, after verifying its proof of an ordered or
+    /// final transaction.
     async fn status_at(&self, client: &WsClient, id: Hex) -> Result<TransactionStatus, ChainError> {
         let LookupView {
             mut state,
             reason,
             valid_until_ms,
         } = lookup(client, id).await?;
+
         let mut height = None;
         let mut receipt = None;
         let mut transaction = None;
@@ -147,6 +155,7 @@ impl ChainClient {
                     .await?,
             );
         } else if matches!(state, TransactionState::Ordered | TransactionState::Final) {
+            // Without a proof, the transaction counts only as pending.
             state = TransactionState::Pending;
             let view = client.transaction(id).await.map_err(failed)?;
             if let Some(proof) = view.proof {
@@ -157,12 +166,14 @@ impl ChainClient {
                 transaction = read
                     .filter(|(_, found)| found.0 == id.0)
                     .map(|(transaction, _)| transaction);
+
                 let proven = self.check_receipt(client, id, &proof).await?;
                 state = TransactionState::Final;
                 height = Some(proven.header.sequence.0);
                 receipt = Some(proven);
             }
         }
+
         Ok(TransactionStatus {
             state,
             reason,
@@ -174,8 +185,9 @@ impl ChainClient {
         })
     }
 
-    /// Returns the proven receipt with this id in the final block at `height`, and its transaction unless it is a
-    /// scheduled action's. This needs no index, so it also works for old blocks.
+    /// Returns the proven receipt with this id in the final block at `height`, and its transaction.
+    /// The receipt of a scheduled action has no transaction. This needs no index, so it also works
+    /// for old blocks.
     ///
     /// # Errors
     ///
@@ -193,7 +205,8 @@ impl ChainClient {
             },
             _,
         ) = match self.export(height).await {
-            // Only an auditor's token gets whole blocks. The receipt has its own proof, so one rejection is enough.
+            // Only an auditor's token gets whole blocks, so fall back to a lookup by id. The
+            // rejection needs no confirmation, because the receipt has its own proof.
             Err(refused)
                 if matches!(refused, ChainError::Refused(_)) || refused.is_unconfirmed() =>
             {
@@ -202,6 +215,7 @@ impl ChainClient {
             }
             exported => exported?,
         };
+
         let missing = || ChainError::NotFound(format!("block {height} has no transaction {id}"));
         let index = block
             .receipts
@@ -210,6 +224,7 @@ impl ChainClient {
             .ok_or_else(missing)?;
         let hashes: Vec<_> = block.receipts.iter().map(Receipt::hash).collect();
         let in_block = prove_inclusion(&hashes, index).ok_or_else(missing)?;
+
         let all = block
             .batches
             .iter()
@@ -217,6 +232,7 @@ impl ChainClient {
         let transaction = all
             .into_iter()
             .find(|transaction| transaction.unsigned.id().0 == id.0);
+
         let receipt = block.receipts.swap_remove(index);
         let header = block.header;
         Ok((

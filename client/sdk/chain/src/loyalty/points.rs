@@ -39,7 +39,7 @@ pub enum RecordError {
     Rejected {
         /// The result code.
         code: u16,
-        /// Its explanation.
+        /// The explanation of the result code.
         reason: String,
     },
     /// The entries may or may not have been recorded.
@@ -67,7 +67,7 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if no merchant's points have it.
+    /// [`ChainError::NotFound`] if no merchant's points have this symbol.
     pub async fn merchant_by_symbol(&self, symbol: &str) -> Result<AccountId, ChainError> {
         let asset = Position(self.asset_by_symbol(symbol).await?.id.0.into());
         required(self.table_entry(&MERCHANTS, &asset).await?, || {
@@ -75,18 +75,19 @@ impl ChainClient {
         })
     }
 
-    /// Returns a merchant's points, proven.
+    /// Returns a merchant's points programme, proven.
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if the account has not created any.
+    /// [`ChainError::NotFound`] if the account has not created points.
     pub async fn points(&self, merchant: &AccountId) -> Result<Program, ChainError> {
         required(self.table_entry(&PROGRAMS, merchant).await?, || {
             format!("{} is not a merchant with points", merchant.address())
         })
     }
 
-    /// Returns a customer's debt, and the balance and link of a member number, proven.
+    /// Returns a customer's card, proven. The card holds the customer's debt and, for a member
+    /// number, its balance and linked account.
     ///
     /// # Errors
     ///
@@ -111,8 +112,11 @@ impl ChainClient {
         self.table_entry(&RATES, merchant).await
     }
 
-    /// Returns what a trade of `units` would give now, unverified. With only `from`, it is the POINT received for a
-    /// sale; with only `to`, the POINT paid for a purchase; with both, the points received for a conversion.
+    /// Returns the current quote for a trade of `units`, unverified.
+    ///
+    /// - With only `from`: the POINT received for a sale.
+    /// - With only `to`: the POINT paid for a purchase.
+    /// - With both: the points received for a conversion.
     ///
     /// # Errors
     ///
@@ -132,8 +136,8 @@ impl ChainClient {
         self.quoted(query, "a merchant has not posted a rate").await
     }
 
-    /// Returns the POINT that depositing `units` of points in the basket would mint now, or with `redeem` what taking
-    /// them out would cost, unverified.
+    /// Returns the POINT that depositing `units` of points in the basket would mint now,
+    /// unverified. With `redeem`, returns the cost of taking the points out instead.
     ///
     /// # Errors
     ///
@@ -157,6 +161,8 @@ impl ChainClient {
         .await
     }
 
+    /// Runs a query that returns a number of units. If the response has no number, the error
+    /// mentions `cause`.
     async fn quoted(
         &self,
         query: impl TypedQuery<Response = Option<queries::DecimalText>>,
@@ -197,6 +203,7 @@ impl ChainClient {
             entries: entries.to_vec(),
         }
         .body();
+
         let code = match self.planner(key).run(body).await {
             Ok(receipt) => {
                 let repeated = Event::of(&receipt)
@@ -209,6 +216,9 @@ impl ChainClient {
             }
             Err(error) => error.into_rejection().map_err(SendError::into_cause)?.code,
         };
+
+        // The result code does not say which entry conflicts, so compare each with the recorded
+        // entry.
         for (index, entry) in entries
             .iter()
             .enumerate()
@@ -219,6 +229,7 @@ impl ChainClient {
                 return Err(RecordError::Conflict(index));
             }
         }
+
         Err(RecordError::Rejected {
             code,
             reason: explain(code),

@@ -19,7 +19,7 @@ use crate::ChainClient;
 pub struct StatementProof {
     member: u32,
     period: u32,
-    /// The checkpoints that end the epochs before that of `checkpoint`.
+    /// The last checkpoint of each epoch before the epoch of `checkpoint`.
     ends: Vec<CertifiedCheckpoint>,
     checkpoint: CertifiedCheckpoint,
     proof: KeyProof,
@@ -64,6 +64,7 @@ impl StatementProof {
             .iter()
             .try_for_each(|end| light.follow(end, &Zip215))?;
         light.check(&self.checkpoint, &Zip215)?;
+
         let key = table.key(&statement_position(self.member, self.period));
         let checkpoint = &self.checkpoint.checkpoint;
         let value = self
@@ -107,7 +108,8 @@ impl ChainClient {
         .await
     }
 
-    /// Returns the proof of a closed statement's points, if it closed under protocol 4 or later.
+    /// Returns the proof of the points liability in a closed statement, if the statement closed
+    /// under protocol 4 or later.
     ///
     /// # Errors
     ///
@@ -121,12 +123,14 @@ impl ChainClient {
         if self.protocol().await? < 4 || self.table_entry(&LIABILITIES, &at).await?.is_none() {
             return Ok(None);
         }
+
         self.period_proof(merchant, period, &LIABILITIES.key(&at))
             .await
             .map(Some)
     }
 
-    /// Returns a merchant's points in the open statement, without a proof. Before protocol 4 there are none.
+    /// Returns a merchant's points liability in the open statement, unverified. Always `None`
+    /// before protocol 4.
     ///
     /// # Errors
     ///
@@ -139,7 +143,8 @@ impl ChainClient {
         self.open_liability(query).await
     }
 
-    /// Like [`Self::liability`], for any token. The movements are 0.
+    /// Like [`Self::liability`], but works with any access token, and reports the period's
+    /// movements as 0.
     ///
     /// # Errors
     ///
@@ -182,6 +187,7 @@ impl ChainClient {
                 proof,
             })
         };
+
         self.network.inquire(self.nearest().await?, request).await
     }
 }

@@ -15,11 +15,11 @@ use crate::ChainClient;
 pub struct PayWith {
     /// The merchant that issues the points.
     pub merchant: AccountId,
-    /// The units to convert. `None` takes as many of the buyer's as the total needs.
+    /// The units to convert. `None` converts as many of the buyer's points as the total needs.
     pub units: Option<u64>,
 }
 
-/// What a buyer chooses.
+/// A buyer's choices for an order: the goods, the means of payment and the delivery.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Checkout {
@@ -27,11 +27,11 @@ pub struct Checkout {
     pub lines: Vec<Units>,
     /// The highest total to accept. By default it is the current total.
     pub max_total: Option<u64>,
-    /// The rest is paid in POINT.
+    /// The points to convert for the payment. The rest of the total is paid in POINT.
     pub pay_with: Vec<PayWith>,
     /// The account that gets the shop's commission.
     pub referrer: Option<AccountId>,
-    /// The buyer's id for the order, which makes it safe to repeat.
+    /// The buyer's id for the order, which makes placing the order idempotent.
     pub reference: String,
     /// The delivery method and the coupon.
     pub choices: Choices,
@@ -45,9 +45,11 @@ pub struct PricedOrder {
     pub purchase: Purchase,
     /// The shop, proven.
     pub shop: Shop,
-    /// Whether the reference has been used, so that sending the purchase only finds the first result.
+    /// Whether the reference has been used before. If so, sending the purchase only returns the
+    /// original result.
     pub is_repeat: bool,
-    /// The parts of the total. `None` for a repeat, before protocol 4, and if the ledger would reject the choices.
+    /// The breakdown of the total. `None` for a repeated order, before protocol 4, or if the ledger
+    /// would reject the choices.
     pub charges: Option<Charges>,
     choices: Choices,
     buyer: AccountId,
@@ -67,16 +69,17 @@ impl PricedOrder {
         }
     }
 
-    /// Whether the order is neither picked up, nor only for services.
+    /// Returns whether the order needs shipping. Orders for pickup, or only for services, do not.
     pub fn is_shipped(&self) -> bool {
         self.charges
             .as_ref()
             .is_none_or(|charges| charges.fulfilment == Fulfilment::Shipping)
     }
 
-    /// Encrypts an address to the shop, unless the order is a repeat or is not shipped.
-    /// Store the result once the purchase is planned,
-    /// and before it is sent.
+    /// Encrypts a delivery address to the shop, and adds its digest to the purchase. Returns `None`
+    /// if the order is a repeat or is not shipped.
+    ///
+    /// Store the sealed address after planning the purchase and before sending it.
     ///
     /// # Errors
     ///
@@ -110,6 +113,7 @@ impl ChainClient {
             reference,
             choices,
         } = checkout;
+
         let mut charges = None;
         let merchant = shop.merchant;
         let is_repeat =
@@ -124,7 +128,9 @@ impl ChainClient {
             referrer,
             reference,
         };
-        // The goods of a repeat may be off sale by now. The ledger compares only the lines.
+
+        // A repeated order is not priced, because its goods may be off sale by now. The ledger
+        // compares only its lines.
         if !is_repeat {
             let (priced, quoted) = self
                 .draft_with(merchant, purchase.lines.clone(), choices.clone())
@@ -132,6 +138,7 @@ impl ChainClient {
             charges = quoted;
             purchase.max_total = max_total.unwrap_or(priced.max_total);
             purchase.min_return_days = priced.min_return_days;
+
             let mut unpaid = priced.max_total;
             for PayWith { merchant, units } in pay_with {
                 let units = match units {
@@ -148,6 +155,7 @@ impl ChainClient {
                 });
             }
         }
+
         Ok(PricedOrder {
             purchase,
             shop,
@@ -158,7 +166,8 @@ impl ChainClient {
         })
     }
 
-    /// Returns how many of a merchant's points yield `total`, or all that the buyer has.
+    /// Returns how many of a merchant's points convert to `total` units of POINT, capped at the
+    /// buyer's balance.
     async fn points_for(
         &self,
         total: u64,
@@ -171,6 +180,7 @@ impl ChainClient {
             .iter()
             .find(|held| held.asset == asset)
             .map_or(0, |held| held.balance);
+
         match self.quote(Some(*merchant), None, balance).await? {
             0 => Err(ChainError::NotFound(
                 "the buyer has too few of these points to convert".into(),

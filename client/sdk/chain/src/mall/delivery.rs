@@ -33,7 +33,7 @@ impl SealedAddress {
         Ok(Self { file, delivery })
     }
 
-    /// Returns what the order must cite.
+    /// Returns the bucket and the digest by which an order refers to this address.
     pub fn delivery(&self) -> &Delivery {
         &self.delivery
     }

@@ -27,7 +27,7 @@ pub enum MallError {
     Rejected {
         /// The result code.
         code: u16,
-        /// Its explanation.
+        /// The explanation of the result code.
         reason: String,
     },
     /// The action was not confirmed. With [`SendError::in_doubt`], it may still take effect.
@@ -81,13 +81,14 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if there is none with this number.
+    /// [`ChainError::NotFound`] if no order has this number.
     pub async fn mall_order(&self, id: u64) -> Result<WholeOrder, ChainError> {
         let at = Position(id.into());
         let (order, lines) = tokio::try_join!(
             self.table_entry(&ORDERS, &at),
             self.table_entry(&LINES, &at)
         )?;
+
         let found = order
             .zip(lines)
             .map(|(order, lines)| WholeOrder { order, lines });
@@ -98,7 +99,7 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::Refused`] if the shop has more than a million.
+    /// [`ChainError::Refused`] if the shop has more than a million products.
     pub async fn catalogue(&self, merchant: AccountId) -> Result<Vec<Offer>, ChainError> {
         let mut all = Vec::<Offer>::new();
         while all.len() <= MAX_PRODUCTS {
@@ -117,6 +118,7 @@ impl ChainClient {
             }
             all.extend(page);
         }
+
         Err(ChainError::Refused(format!(
             "the shop has more than {MAX_PRODUCTS} products"
         )))
@@ -139,7 +141,9 @@ impl ChainClient {
             .0)
     }
 
-    /// There are no charges before protocol 4, or if the ledger would reject the choices. Planning then gives the reason.
+    /// Drafts a purchase with the buyer's choices, and returns it with its charges. The charges are
+    /// `None` before protocol 4, or if the ledger would reject the choices; planning the purchase
+    /// then reports the reason for the rejection.
     pub(super) async fn draft_with(
         &self,
         merchant: AccountId,
@@ -151,11 +155,13 @@ impl ChainClient {
                 "an order has at most {MAX_LINES} lines; split it"
             )));
         }
+
         let skus = lines.iter().map(|line| line.sku.clone()).collect();
         let mut variants = self
             .mall::<Vec<Option<OfferedVariant>>>(Query::Variants { merchant, skus })
             .await?
             .into_iter();
+
         let mut max_total = 0u64;
         let mut min_return_days = u16::MAX;
         for Units { sku, quantity } in &lines {
@@ -168,6 +174,7 @@ impl ChainClient {
             max_total = max_total.saturating_add(variant.price.saturating_mul((*quantity).into()));
             min_return_days = min_return_days.min(variant.return_days);
         }
+
         let mut charges = None;
         if self.protocol().await? >= 4 {
             charges = self
@@ -176,6 +183,7 @@ impl ChainClient {
                 .ok();
             max_total = charges.as_ref().map_or(max_total, Charges::total);
         }
+
         let purchase = Purchase {
             merchant,
             lines,
@@ -218,7 +226,7 @@ impl ChainClient {
         Ok(order_in(&self.mall_act(key, &Act::Place(purchase.into())).await?)?.0)
     }
 
-    /// Takes a step for an order.
+    /// Applies a step to an order, such as accepting, shipping or receiving it.
     ///
     /// # Errors
     ///

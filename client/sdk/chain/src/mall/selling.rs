@@ -1,4 +1,4 @@
-//! Reads what protocol 4 adds to the mall: policies, charges, rewards and statements.
+//! Reads the mall's policies, charges, rewards and statements, which need protocol 4.
 
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::growth::{Contributor, GrowthOverview};
@@ -30,8 +30,8 @@ impl ChainClient {
             .unwrap_or_default())
     }
 
-    /// Returns the list and sale prices of up to 1,400 variants, unverified. An unlisted variant has none, and neither has
-    /// any before protocol 4.
+    /// Returns the list and sale prices of up to 1,400 variants, unverified. The result is `None`
+    /// for an unlisted variant, and for every variant before protocol 4.
     ///
     /// # Errors
     ///
@@ -48,7 +48,7 @@ impl ChainClient {
         }
     }
 
-    /// Like [`Self::mall_order`], with the parts of the order's total.
+    /// Like [`Self::mall_order`], with the breakdown of the order's total.
     ///
     /// # Errors
     ///
@@ -61,6 +61,7 @@ impl ChainClient {
         } else {
             None
         };
+
         Ok(OrderDetails {
             order,
             lines,
@@ -68,7 +69,8 @@ impl ChainClient {
         })
     }
 
-    /// Returns the POINT that the buyer gets for the return that it has announced, or 0 if there is none.
+    /// Returns the refund in POINT for the return that the buyer has announced, or 0 if no return
+    /// is pending.
     ///
     /// # Errors
     ///
@@ -118,8 +120,10 @@ impl ChainClient {
         )
     }
 
-    /// Passes the orders of a shop that closed in a time range to `visit`, in order of closing, until that returns false.
-    /// Of those that closed at the start, only numbers from `from_order` on count. They are unverified.
+    /// Passes each order of a shop that closed within `range_ms` to `visit`, with its closing time,
+    /// until `visit` returns false. The orders come in order of closing, and are unverified. Orders
+    /// that closed exactly at the start of the range are skipped if their number is below
+    /// `from_order`.
     ///
     /// # Errors
     ///
@@ -142,6 +146,7 @@ impl ChainClient {
             if page.is_empty() {
                 return Ok(());
             }
+
             for sale in page {
                 range_ms.start = sale
                     .order
