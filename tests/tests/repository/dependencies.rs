@@ -315,6 +315,7 @@ pub(super) fn metadata() -> Value {
         .lines()
         .find_map(|line| line.strip_prefix("host: "))
         .unwrap();
+
     let output = Command::new(env!("CARGO"))
         .args([
             "metadata",
@@ -333,6 +334,7 @@ pub(super) fn metadata() -> Value {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
+
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
@@ -373,6 +375,7 @@ fn imports_go_downward_only() {
     let names = names(&metadata);
     let dependencies = normal_dependencies(&metadata);
     let table: BTreeMap<&str, &[&str]> = EDGES.iter().copied().collect();
+
     for member in metadata["workspace_members"].as_array().unwrap() {
         let id = member.as_str().unwrap();
         let name = names[id].as_str();
@@ -385,6 +388,7 @@ fn imports_go_downward_only() {
                 !other.starts_with("wmall-") || allowed.contains(&other) || allowed.contains(&"*");
             assert!(fine, "{name} must not import {other}");
         }
+
         let used: BTreeSet<&str> = dependencies[id]
             .iter()
             .map(|other| names[other].as_str())
@@ -404,16 +408,19 @@ fn pure_crates_see_nothing_impure() {
     let metadata = metadata();
     let names = names(&metadata);
     let dependencies = normal_dependencies(&metadata);
+
     for pure in PURE {
         let start = names
             .iter()
             .find(|(_, n)| n == pure)
             .map(|(id, _)| id.clone())
             .unwrap();
+
         let mut seen = BTreeSet::new();
         let mut todo = vec![start];
         while let Some(id) = todo.pop() {
-            // That library draws random numbers to make proofs, which execution never does.
+            // `zkryptium` is exempt: it uses randomness to create proofs, which execution never
+            // does.
             if seen.insert(id.clone()) && names[&id] != "zkryptium" {
                 let name = names[&id].as_str();
                 assert!(!IMPURE.contains(&name), "{pure} depends on {name}");
@@ -423,8 +430,9 @@ fn pure_crates_see_nothing_impure() {
     }
 }
 
-/// Returns the crates that these options of Cargo select, each as `NAME VERSION FEATURES`. `cargo metadata` cannot tell,
-/// because it unifies features across the workspace.
+/// Returns the crates that `cargo tree` selects with these options, each as
+/// `NAME VERSION FEATURES`. `cargo metadata` is unsuitable, because it unifies features across the
+/// workspace.
 fn tree(options: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args([
@@ -445,6 +453,7 @@ fn tree(options: &str) -> BTreeSet<String> {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
+
     String::from_utf8(output.stdout)
         .unwrap()
         .lines()
@@ -470,7 +479,8 @@ fn storage_servers_do_not_build_the_chains_modules() {
     assert!(built_for("wmall-chain").contains("wmall-chain-runtime"));
 }
 
-/// Otherwise `make demo` and `make test` would each compile their own copies of a crate.
+/// If the features differed, `make demo` and `make test` would each compile their own copy of a
+/// crate.
 #[test]
 fn the_demo_builds_with_the_features_of_the_tests() {
     let all = tree("--workspace");
@@ -486,6 +496,7 @@ fn the_demo_builds_with_the_features_of_the_tests() {
 fn the_sdk_builds_no_server_code() {
     let crates = built_for("wmall-client");
     assert!(crates.contains("quinn"));
+
     let servers = [
         "wmall-runtime",
         "wmall-journal",
@@ -515,6 +526,7 @@ fn no_modules_import_each_other() {
         {
             continue;
         }
+
         let graph = imports::graph(&std::path::Path::new(manifest).with_file_name("src"));
         assert_eq!(imports::circles(&graph), [], "{name}");
     }

@@ -8,7 +8,8 @@ use wmall_tests::repository;
 
 use dependencies::metadata;
 
-/// `.cargo/rustc-wrapper.sh` replaces the flags of both checks.
+/// Debug assertions and overflow checks must stay on, although `.cargo/rustc-wrapper.sh` replaces
+/// their flags.
 #[test]
 fn test_builds_check_assertions_and_overflows() {
     let largest = std::hint::black_box(u8::MAX);
@@ -57,6 +58,7 @@ fn names_of_ignored_tests_match_their_tiers() {
         let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
             continue;
         };
+
         let mut lines = text.lines().map(str::trim);
         while let Some(attribute) = lines.find(|line| line.starts_with("#[ignore")) {
             let (_, name) = lines.find_map(|line| line.split_once("fn ")).unwrap();
@@ -114,6 +116,7 @@ fn files_that_are_named_exist() {
         let Ok(text) = std::fs::read_to_string(repository().join(file)) else {
             continue;
         };
+
         // A path in a comment refers to the comment's own crate, unless it is a full path.
         let own = if file.ends_with(".rs") {
             file.split_once("/src/").map_or("", |(own, _)| own)
@@ -125,6 +128,7 @@ fn files_that_are_named_exist() {
                 .iter()
                 .any(|f| f == path || f.starts_with(own) && f.ends_with(&format!("/{path}")))
         };
+
         for named in text
             .split('`')
             .skip(1)
@@ -164,6 +168,7 @@ fn tracked_files() -> Vec<String> {
             ],
         )
     };
+
     list("git", &["ls-files"])
         .or_else(unpacked)
         .unwrap()
@@ -194,6 +199,7 @@ fn the_repository_holds_no_bulk_and_no_foreign_paths() {
             continue;
         };
         assert!(meta.len() < 1 << 20, "{file} has {} bytes", meta.len());
+
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         // Concatenated at runtime, so that this file does not match itself.
         for bad in [
@@ -235,6 +241,7 @@ fn links_between_documents_lead_somewhere() {
             if link.contains("://") {
                 continue;
             }
+
             let (target, heading) = link.split_once('#').unwrap_or((link, ""));
             let target = if target.is_empty() {
                 path.clone()
@@ -250,5 +257,6 @@ fn links_between_documents_lead_somewhere() {
             }
         }
     }
+
     assert!(broken.is_empty(), "{broken:#?}");
 }

@@ -80,18 +80,20 @@ pub(crate) fn invalid_file(why: TillError) -> PageError {
         .replace("--sheet", "\"Sheet\"")
         .replace("--lines", "\"Rows of one receipt\":")
         .replace("--decimal point or --decimal comma", "\"Decimal mark\"");
+
     PageError {
         code: "invalid_file",
         ..invalid(reason).hint("Nothing was sent. Correct it, and choose any file again.")
     }
 }
 
-/// Makes a message a sentence.
+/// Translates a message and formats it as a sentence, with a capital letter and a full stop.
 pub(crate) fn sentence(text: &str) -> String {
     let text = word(text);
     if is_chinese() && !text.is_ascii() {
         return text.trim_end_matches(['.', '。']).to_string() + "。";
     }
+
     let first = text.chars().take(1).flat_map(char::to_uppercase);
     first
         .chain(text.trim_end_matches('.').chars().skip(1))
@@ -151,6 +153,7 @@ impl From<ClientError> for PageError {
         } else {
             format!("{error}; {}", error.hint())
         };
+
         match code {
             ErrorCode::Denied => denied(
                 &reason,

@@ -1,4 +1,4 @@
-//! The explorer's server: finds out who calls, and serves the pages that this caller may see.
+//! The explorer's server: authenticates the caller, and serves the pages that the caller may see.
 
 use std::io;
 use std::net::SocketAddr;
@@ -42,7 +42,7 @@ pub struct ExplorerOptions {
     pub auditors: Vec<AccountId>,
 }
 
-/// An explorer that has its socket.
+/// An explorer that is bound to its address and ready to run.
 pub struct Explorer {
     server: Arc<Server>,
     listener: Bounded,
@@ -77,11 +77,13 @@ impl Explorer {
         wmall_runtime::files::raise_limit();
         let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await?;
         let address = listener.local_addr()?.address;
+
         let scheme = if tls.is_some() { "https" } else { "http" };
         let url = url.map_or_else(
             || format!("{scheme}://{address}"),
             |url| url.trim_end_matches('/').into(),
         );
+
         let site = Site::new(chain, store);
         let server = Server {
             app: App::new(&site, &url),
@@ -124,11 +126,13 @@ impl Explorer {
 }
 
 impl Server {
-    /// Browsers share cookies among the ports of a host, so the name has the port.
+    /// Returns a cookie's name. It includes the port, because browsers share cookies among the
+    /// ports of a host.
     fn cookie_name(&self, purpose: &str) -> String {
         format!("wmall-{purpose}-{}", self.port)
     }
 
+    /// Adds a signed cookie to a reply. A lifetime of zero deletes the cookie.
     fn with_cookie(&self, (purpose, seconds): (&str, u64), text: &str, reply: Reply) -> Reply {
         let value = self.seal.close(purpose, text, now_ms() + seconds * 1000);
         let name = self.cookie_name(purpose);
@@ -143,6 +147,7 @@ impl Server {
         )
     }
 
+    /// Returns a cookie's text if the cookie is authentic and has not expired.
     fn cookie<'a>(&self, request: &'a Request, (purpose, _): (&str, u64)) -> Option<&'a str> {
         self.seal.open(
             purpose,
@@ -156,7 +161,8 @@ impl Server {
         Ok(self.site.chain.signs_for(key, account).await?)
     }
 
-    /// A session ends when its key is removed from the account.
+    /// Starts a visit as the session's account, or anonymously if there is no valid session. A
+    /// session ends when its key is removed from the account.
     async fn visit(&self, request: &Request) -> Result<Visit<'_>> {
         let session = self
             .cookie(request, SESSION)
@@ -181,6 +187,7 @@ impl Server {
             [Field::new("textarea", "response", "Response")],
             "Sign in",
         );
+
         let page = Document::new("Sign in")
             .section(
                 "1. Copy the challenge",
@@ -190,6 +197,7 @@ impl Server {
                 ],
             )
             .section("2. Paste the response", [Block::Form(form)]);
+
         // A reload keeps the challenge, but does not extend its life.
         if known.is_some() {
             page.into()
@@ -208,12 +216,14 @@ impl Server {
         let challenge = self
             .cookie(request, CHALLENGE)
             .ok_or_else(|| failed("this browser has no challenge, or it has expired"))?;
+
         let signer = check_response(challenge, request.form().await?.text("response"));
         let (account, key) =
             signer.ok_or_else(|| failed("this is not a response to this browser's challenge"))?;
         if !self.has_key(&account, &key).await? {
             return Err(failed("this key may not sign for the account"));
         }
+
         let reply = self.with_cookie(
             (CHALLENGE.0, 0),
             "",
@@ -227,6 +237,7 @@ impl Server {
         let is_own = origin.is_empty()
             || origin == self.url
             || origin.split("://").nth(1) == Some(request.header(header::HOST));
+
         match (request.is_post, &request.segments()[..]) {
             (true, _) if !is_own => Err(denied(
                 "the form was sent from another site",
@@ -249,6 +260,7 @@ impl Server {
         if let ["app", path @ ..] = &request.segments()[..] {
             return self.app.respond(&self.site, request, path).await;
         }
+
         // Payments do not need the store, so the mailbox has a probe of its own.
         if let Some(mail) = self
             .app
@@ -264,6 +276,7 @@ impl Server {
                 .map_err(|why| (status, format!("{why}; {}\n", why.hint)))
                 .into_response();
         }
+
         let brand = "Wmall Explorer";
         let visit = match self.visit(request).await {
             Ok(visit) => visit,
@@ -281,6 +294,7 @@ impl Server {
             brand,
             ..visit.frame()
         };
+
         if request.path == "/healthz" {
             let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
             return frame.banner.map_or_else(
@@ -288,6 +302,7 @@ impl Server {
                 |why| (status, why).into_response(),
             );
         }
+
         frame
             .pages
             .extend(visit.has_app().then(|| ("Wallet", "/app/".into())));
@@ -295,6 +310,7 @@ impl Server {
         frame
             .user
             .get_or_insert(("Sign in".into(), "/login".into()));
+
         request.respond(Box::pin(self.route(request, &visit)).await, frame)
     }
 }

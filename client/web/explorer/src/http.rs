@@ -17,7 +17,7 @@ use wmall_runtime::Bounded;
 use crate::error::{PageError, Result, invalid, unavailable};
 use crate::language::{self, tr};
 
-/// The number of connections, and the lifetime of each.
+/// The maximum number of connections, and the lifetime of each.
 pub(crate) const CONNECTIONS: (usize, Duration) = (2048, Duration::from_secs(600));
 /// Number of requests that are served concurrently. Others wait, within [`TIMEOUT`].
 const CONCURRENT: usize = 16;
@@ -36,7 +36,7 @@ impl Params {
         Self(form_urlencoded::parse(text).into_owned().collect())
     }
 
-    /// Returns a value without surrounding white space. An absent one is empty.
+    /// Returns a parameter's trimmed value, or an empty string if the parameter is absent.
     pub(crate) fn text(&self, name: &str) -> &str {
         self.0.get(name).map_or("", |value| value.trim())
     }
@@ -73,7 +73,8 @@ impl Params {
         })
     }
 
-    /// Returns `path` with these parameters, after `changes`. Empty values are left out.
+    /// Returns the URL of `path` with these parameters, overridden by `changes`. Empty values are
+    /// left out.
     pub(crate) fn url(&self, path: &str, changes: &[(&str, &str)]) -> String {
         let mut all = self.0.clone();
         all.extend(
@@ -82,6 +83,7 @@ impl Params {
                 .map(|(name, value)| (name.to_string(), value.to_string())),
         );
         all.retain(|_, value| !value.is_empty());
+
         let query = form_urlencoded::Serializer::new(String::new())
             .extend_pairs(all)
             .finish();
@@ -127,6 +129,7 @@ impl Request {
             .collect()
     }
 
+    /// Reads a body of at most `max` bytes. The first call consumes the body.
     pub(crate) async fn body(&self, max: usize) -> Result<Bytes> {
         let body = self
             .body
@@ -134,6 +137,7 @@ impl Request {
             .ok()
             .and_then(|mut body| body.take())
             .unwrap_or_default();
+
         let too_large = || {
             let reason = format!(
                 "the request is incomplete, or larger than {}",
@@ -151,6 +155,7 @@ impl Request {
         {
             return Err(too_large());
         }
+
         axum::body::to_bytes(body, max)
             .await
             .map_err(|_| too_large())
@@ -165,10 +170,12 @@ impl Request {
         let Ok(boundary) = multer::parse_boundary(self.header(header::CONTENT_TYPE)) else {
             return Ok((self.form().await?, Bytes::new()));
         };
+
         let body = futures_util::stream::iter([io::Result::Ok(self.body(MAX_UPLOAD).await?)]);
         let mut parts = multer::Multipart::new(body, boundary);
         let mut form = Params::default();
         let mut file = Bytes::new();
+
         while let Some(part) = parts.next_field().await.map_err(invalid)? {
             let name = part.name().unwrap_or_default().to_string();
             let is_file = part.file_name().is_some();
@@ -177,6 +184,7 @@ impl Request {
                 bytes => drop(form.0.insert(name, String::from_utf8_lossy(&bytes).into())),
             }
         }
+
         Ok((form, file))
     }
 
@@ -200,6 +208,7 @@ impl Request {
             json: has_json.then(|| self.query.url(&self.path, &[("format", "json")])),
             ..frame
         };
+
         match reply {
             Ok(Reply::Page(page)) if is_json => json(page.json()).into_response(),
             Ok(Reply::Page(page)) => {
@@ -253,7 +262,8 @@ impl Request {
 pub(crate) enum Reply {
     Page(Document),
     Redirect(String),
-    /// A download with its name, which has no text of users.
+    /// A download's file name and content. The name goes into a header unescaped, so it must not
+    /// contain user input.
     File(String, Vec<u8>),
     /// An image with its media type.
     Image(&'static str, Vec<u8>),
@@ -285,8 +295,10 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
             headers: head.headers,
             body: Some(body).into(),
         };
+
         let limited = async {
-            // The app's requests mostly wait for a validator, and the number of connections bounds them.
+            // The app's requests need no permit: they mostly wait for a validator, and the
+            // connection limit bounds them.
             let _place = if request.path.starts_with("/app/") {
                 None
             } else {
@@ -299,6 +311,7 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
                 .scope(is_chinese, handler.handle(&request))
                 .await
         };
+
         let mut response = match request.path.as_str() {
             _ if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) => {
                 StatusCode::METHOD_NOT_ALLOWED.into_response()
@@ -317,6 +330,7 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
                     )
                 }),
         };
+
         // With `no-referrer`, browsers would send `Origin: null` with a form.
         for (name, value) in [
             (header::CONTENT_SECURITY_POLICY, POLICY),
@@ -329,6 +343,7 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
                 .entry(name)
                 .or_insert(HeaderValue::from_static(value));
         }
+
         response
     };
     axum::serve(listener, axum::Router::new().fallback(serve)).await

@@ -32,6 +32,8 @@ pub(crate) fn current() -> Language {
     }
 }
 
+/// Translates a text into the request's language. A text without a translation is returned
+/// unchanged.
 pub(crate) fn word(english: &str) -> &str {
     is_chinese()
         .then(|| CHINESE.get(english).copied())
@@ -48,6 +50,7 @@ pub(crate) fn verbatim(text: &str) -> String {
     }
 }
 
+/// Translates a message's template, and leaves its arguments unchanged.
 pub(crate) fn message(english: &Message) -> Message {
     Message {
         template: word(&english.template).to_string().into(),
@@ -103,9 +106,11 @@ mod tests {
                 }
             }))
         };
+
         CHINESE.iter().for_each(|(english, chinese)| {
             assert_eq!(places(english), places(chinese), "{english}")
         });
+
         IS_CHINESE.sync_scope(true, || {
             assert_eq!(tr!("Order {}", "Orders {}"), "订单 Orders {}");
             assert!(word(&verbatim("Orders")).starts_with("Orders") && word("Orders") == "订单");

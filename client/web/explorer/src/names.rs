@@ -20,7 +20,8 @@ use wmall_ledger::{AccountId, AssetId, council};
 use crate::error::{Result, unavailable};
 use crate::language::tr;
 
-/// Maximum number of assets, of members and of merchants' points. Later ones are shown by id.
+/// Maximum number of entries loaded for each of assets, members and points programs. The rest are
+/// shown by id.
 const MAX_NAMES: usize = 20_000;
 
 #[derive(Debug, Clone, Deserialize)]
@@ -38,10 +39,10 @@ pub(crate) struct Asset {
 pub(crate) struct Names {
     pub(crate) assets: BTreeMap<AssetId, Asset>,
     pub(crate) members: BTreeMap<AccountId, Member>,
-    /// By merchant.
+    /// The points programs, by merchant.
     pub(crate) programs: BTreeMap<AccountId, Program>,
     pub(crate) backing: Option<Backing>,
-    /// WMALL and the income, once the council has created it.
+    /// The overview of WMALL and the income. `None` until the council has created WMALL.
     pub(crate) equity: Option<Overview>,
 }
 
@@ -78,6 +79,7 @@ async fn list<T, Q: TypedQuery<Response = Vec<T>>>(
     id: fn(&T) -> u32,
 ) -> Result<Vec<T>> {
     const SMALLEST_PAGE: usize = 256;
+
     let mut all = Vec::new();
     loop {
         let from = all.last().map_or(0, |last| id(last).saturating_add(1));
@@ -90,7 +92,8 @@ async fn list<T, Q: TypedQuery<Response = Vec<T>>>(
     }
 }
 
-/// Formats units with thousands separators, and without the zeros that follow the second decimal.
+/// Formats units with thousands separators, and drops trailing zeros after the second decimal
+/// place.
 pub(crate) fn grouped(units: u64, decimals: u8) -> String {
     let plain = show_amount(units, decimals);
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
@@ -101,6 +104,7 @@ pub(crate) fn grouped(units: u64, decimals: u8) -> String {
             .chain([digit])
     };
     let whole: String = whole.chars().enumerate().flat_map(digit).collect();
+
     let kept = fraction
         .trim_end_matches('0')
         .len()
@@ -144,6 +148,7 @@ impl Names {
             |program: &Program| program.asset.0,
         )
         .await?;
+
         Ok(Self {
             assets: assets.into_iter().map(|asset| (asset.id, asset)).collect(),
             members: members

@@ -1,7 +1,8 @@
 //! Signing in to an explorer: the browser gets a challenge, and the user's key signs it somewhere else.
 //!
-//! The challenge starts with the explorer's URL, so a response is useless at another site. Challenges and sessions
-//! are cookies that the explorer authenticates with a secret of its process, so callers cannot fill any table.
+//! The challenge starts with the explorer's URL, so a response is useless at another site.
+//! Challenges and sessions are cookies, authenticated with a per-process secret, so there is no
+//! server-side table that callers could fill.
 
 use wmall_chain_api::Hex;
 use wmall_ledger::encode;
@@ -29,7 +30,8 @@ impl Seal {
         Self(random::bytes())
     }
 
-    /// Returns a cookie's value for `text`, which is valid for `purpose` until a time.
+    /// Returns a signed cookie value that carries `text` and is valid for `purpose` until
+    /// `until_ms`.
     pub(crate) fn close(&self, purpose: &str, text: &str, until_ms: u64) -> String {
         format!(
             "{until_ms}~{}~{text}",
@@ -37,6 +39,7 @@ impl Seal {
         )
     }
 
+    /// Returns a cookie's text if the cookie was signed for `purpose` and has not expired.
     pub(crate) fn open<'a>(&self, purpose: &str, cookie: &'a str, now_ms: u64) -> Option<&'a str> {
         let [until, _, text] = Vec::from_iter(cookie.splitn(3, '~'))[..] else {
             return None;
@@ -64,6 +67,7 @@ mod tests {
             check_response(&challenge, &format!(" {response}\r\n")),
             Some((key.account(), key.public()))
         );
+
         assert_eq!(check_response(&new_challenge(url), &response), None);
         assert_eq!(
             check_response(&challenge.replace("//a.", "//b."), &response),

@@ -1,4 +1,5 @@
-//! The connection to the validators that all requests share, and what one request knows of the chain and its caller.
+//! `Site` holds the validator connection that all requests share. `Visit` is one request's view of
+//! the chain and of its caller.
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,7 +30,8 @@ use crate::together::{Models, WAIT};
 
 /// The time between two polls of all validators.
 const POLL: Duration = Duration::from_secs(3);
-/// A validator that takes longer to report its status is replaced.
+/// How long the connected validator may take to report its status before the connection is
+/// replaced.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of blocks by which pages may lag before they have a warning.
 const MAX_LAG: u64 = 50;
@@ -37,18 +39,20 @@ const MAX_LAG: u64 = 50;
 /// Each validator's address and its status, if it responded.
 pub(crate) type Statuses = Vec<(String, Option<StatusView>)>;
 
+/// The connections and caches that all requests share.
 pub(crate) struct Site {
     pub(crate) chain: Arc<ChainClient>,
     /// The cluster that has the chain's archive and the mall's files, if the configuration has an identity for it.
     pub(crate) store: Option<Client>,
-    /// The explorer that has a wallet's mailbox.
+    /// In a wallet, the URL of the explorer that hosts the wallet's mailbox.
     pub(crate) service: OnceLock<ServiceUrl>,
     models: Models,
     rpc: Mutex<Option<Arc<WsClient>>>,
     /// The names, the height at which they were read, and the earliest time to read them again.
     names: tokio::sync::Mutex<Option<(Arc<Names>, u64, Instant)>>,
     statuses: Mutex<Statuses>,
-    /// The height of the last transaction that this process sent. Pages must not be older.
+    /// The height of the last transaction that this process sent. Pages must show the chain at this
+    /// height or later.
     sent_height: AtomicU64,
 }
 
@@ -76,7 +80,8 @@ impl Site {
             .map(|service| Mailbox::new(service, &self.chain, key))
     }
 
-    /// A buyer's token cannot read a shop's orders, so a wallet asks its explorer.
+    /// Returns the ids of products that are often bought with `product`. A wallet asks its
+    /// explorer, because a buyer's RPC token cannot read a shop's orders.
     pub(crate) async fn bought_together(&self, product: &Product) -> Vec<u32> {
         let Some(service) = self.service.get() else {
             return self.models.with(&self.chain, product).await;
@@ -108,7 +113,8 @@ impl Site {
         lock(&self.statuses).clone()
     }
 
-    /// Returns the median of the validators' final heights, which one liar cannot raise.
+    /// Returns the median of the validators' final heights, which a single lying validator cannot
+    /// raise.
     fn chain_height(&self) -> u64 {
         let mut heights = Vec::from_iter(
             self.statuses()
@@ -139,13 +145,15 @@ impl Site {
         {
             return Ok((rpc, status));
         }
+
         let rpc = Arc::new(self.chain.any_indexed(wanted).await?);
         *lock(&self.rpc) = Some(rpc.clone());
         let status = rpc.status().await?;
         Ok((rpc, status))
     }
 
-    /// Returns the names as of `height`. On a busy chain, reading them takes at most a tenth of the time.
+    /// Returns the names, reloading them if `height` has changed. Reloads are throttled to a tenth
+    /// of the time, unless the cached names predate a transaction that this process sent.
     async fn names(&self, rpc: &WsClient, height: u64) -> Result<Arc<Names>> {
         let mut cached = self.names.lock().await;
         let started = Instant::now();
@@ -155,12 +163,13 @@ impl Site {
         {
             return Ok(names.clone());
         }
+
         let names = Arc::new(Names::load(rpc, now_ms()).await?);
         *cached = Some((names.clone(), height, started + started.elapsed() * 10));
         Ok(names)
     }
 
-    /// Prepares a request of the holder of `account`, or of a visitor.
+    /// Starts a visit by the holder of `account`, or an anonymous visit.
     pub(crate) async fn visit(
         &self,
         account: Option<AccountId>,
@@ -176,6 +185,7 @@ impl Site {
             governs,
             is_auditor,
         };
+
         let names = self.names(&rpc, status.height).await?;
         let lag = self.chain_height().saturating_sub(status.final_height);
         Ok(Visit {
@@ -226,7 +236,8 @@ impl Visit<'_> {
             .ok_or_else(|| denied("this page is not public", hint))
     }
 
-    /// An account, linked to its page if the caller may see that, or else to a merchant's points.
+    /// Returns an account's cell. It links to the account's page if the caller may see that page,
+    /// or else, for a merchant, to the page of its points.
     pub(crate) fn account(&self, account: &AccountId) -> Cell {
         let cell = self.names.account_cell(account);
         match self.names.programs.get(account) {
@@ -262,7 +273,7 @@ impl Visit<'_> {
             .is_some_and(|protocol| protocol.current >= 4)
     }
 
-    /// Whether the chain has what the phone wallet needs.
+    /// Whether the chain supports the phone wallet.
     pub(crate) fn has_app(&self) -> bool {
         self.has_mall() && self.has_protocol_4()
     }
@@ -318,6 +329,7 @@ impl Visit<'_> {
                 .may_see(Audience::Governance)
                 .then(|| ("Council", "/council".into())),
         );
+
         let role = if self.viewer.is_auditor {
             word(" (auditor)")
         } else {
@@ -333,6 +345,7 @@ impl Visit<'_> {
             )),
             () => None,
         };
+
         Frame {
             pages,
             has_search: true,

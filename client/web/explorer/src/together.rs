@@ -1,4 +1,5 @@
-//! Keeps what has been learnt from each shop's orders, and learns again in the background.
+//! Caches each shop's "often bought together" model, and retrains it from the shop's orders in the
+//! background.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,6 +21,7 @@ const SHOWN: usize = 6;
 #[derive(Clone, Default)]
 pub(crate) struct Models(Arc<Mutex<BTreeMap<AccountId, Model>>>);
 
+/// The suggested product ids for each product id, and the time when retraining is due.
 type Model = (Arc<HashMap<u32, Vec<u32>>>, Instant);
 
 impl Models {
@@ -31,7 +33,8 @@ impl Models {
             .cloned()
     }
 
-    /// Learning from one shop takes at most a hundredth of the time. After a failure, the last model stays.
+    /// Retrains a shop's model, and schedules the next run so that training for one shop takes at
+    /// most 1% of the time. After a failure, the previous model is kept.
     async fn learn(&self, chain: &ChainClient, merchant: AccountId) {
         let started = Instant::now();
         let read = Insights { chain, merchant }.purchases().await;
@@ -43,6 +46,7 @@ impl Models {
         let model = learnt
             .or(self.get(&merchant).map(|(last, _)| last))
             .unwrap_or_default();
+
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.remove(&merchant);
         if let Some((&oldest, _)) = all
@@ -58,10 +62,13 @@ impl Models {
         );
     }
 
+    /// Returns the ids of products that are often bought with `product`. Starts retraining if it is
+    /// due and no other shop's model is being trained.
     pub(crate) async fn with(&self, chain: &Arc<ChainClient>, product: &Product) -> Vec<u32> {
         static LEARNER: Semaphore = Semaphore::const_new(1);
         let merchant = product.merchant;
         let known = self.get(&merchant);
+
         if known.as_ref().is_none_or(|(_, due)| *due <= Instant::now())
             && let Ok(turn) = LEARNER.try_acquire()
         {
@@ -83,6 +90,7 @@ impl Models {
                 .await,
             );
         }
+
         self.get(&merchant)
             .and_then(|(model, _)| model.get(&product.id).cloned())
             .unwrap_or_default()

@@ -9,6 +9,7 @@ use crate::cells;
 use crate::language::{message, tr, word};
 use crate::names::{Names, grouped};
 
+/// Returns a renderer for the parts of a message, which shows names and symbols instead of ids.
 pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
     |part| {
         Some(match part {
@@ -30,7 +31,7 @@ pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
     }
 }
 
-/// Describes an action. Without a receipt, it is a request.
+/// Describes an action. Without a receipt, the text is worded as a request.
 pub(crate) fn action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> String {
     let text = message(&description(body, receipt).sentence).render(&mut style(names));
     match receipt {

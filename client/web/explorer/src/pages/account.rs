@@ -25,7 +25,7 @@ const BALANCES: usize = 100;
 /// An account's balances as of a final block.
 pub(crate) struct Balances {
     pub(crate) assets: Vec<AssetId>,
-    /// The value of those that have a rate, and of POINT itself, in units of POINT.
+    /// The total value of POINT and of the balances that have a rate, in units of POINT.
     pub(crate) total: u64,
     pub(crate) blocks: Vec<Block>,
 }
@@ -41,6 +41,7 @@ pub(crate) async fn balances(
         .await?;
     let names = &visit.names;
     let path = account_path(&account);
+
     let mut rows = Vec::new();
     let mut total = 0u64;
     let mut assets = Vec::new();
@@ -64,6 +65,7 @@ pub(crate) async fn balances(
             }
             None => None,
         };
+
         total = total.saturating_add(worth.unwrap_or(0));
         assets.push(asset);
         rows.push([
@@ -74,6 +76,7 @@ pub(crate) async fn balances(
             cells::link("File", format!("{path}/proof?asset={asset}")),
         ]);
     }
+
     let table = Block::table(
         ("balances", "This account has no balances yet."),
         ["asset", "name", "balance", "value", "proof"],
@@ -105,6 +108,7 @@ pub(super) fn tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'static str,
     let Some(program) = visit.names.programs.get(account) else {
         return Vec::new();
     };
+
     let path = format!("/merchants/{}", account.address());
     let tabs = [
         ("Overview", path.clone()),
@@ -131,6 +135,7 @@ pub(super) async fn page(
     query: &Params,
 ) -> Result<Document> {
     visit.require(Audience::Account(account))?;
+
     let balances = balances(visit, account, query).await?;
     let path = account_path(&account);
     let (table, next) = history::table(
@@ -139,6 +144,7 @@ pub(super) async fn page(
         (history::filter(visit, query).await?, ROWS as u32),
     )
     .await?;
+
     let assets = balances
         .assets
         .iter()
@@ -157,6 +163,7 @@ pub(super) async fn page(
         Field::new("date", "from", "First day"),
         Field::new("date", "to", "Last day"),
     ];
+
     let links = [
         (!query.text("before").is_empty()).then(|| ("newest", query.url(&path, &[("before", "")]))),
         next.map(|before| ("older", query.url(&path, &[("before", &before)]))),
@@ -174,6 +181,7 @@ pub(super) async fn page(
         vec![Block::Links(links.into_iter().flatten().collect())],
     ]
     .concat();
+
     let facts = vec![
         ("address", cells::id(account.address())),
         ("total_value", cells::point(balances.total)),

@@ -1,4 +1,5 @@
-//! Assets: their list, and each one's issuer, supply, rate history, deposit and coverage. POINT has its backing.
+//! The list of assets, and each asset's issuer, supply, rate history, deposit and coverage. POINT's
+//! page also shows its backing.
 
 use wmall_chain_api::{ActivityFilter, ChainApiClient, Feed, show_amount};
 use wmall_chain_runtime::Audience;
@@ -51,6 +52,7 @@ impl Market {
             .get(&program.asset)
             .map_or(0, |asset| asset.supply);
         let liability = rate.as_ref().and_then(|rate| value(rate, program, supply));
+
         Ok(Self {
             rate,
             liability,
@@ -83,6 +85,7 @@ impl Market {
         else {
             return Cell::new("–", serde_json::Value::Null).class("number");
         };
+
         let bps = u64::try_from(
             u128::from(deposit.open.closing) * u128::from(BPS) / u128::from(liability),
         )
@@ -104,6 +107,7 @@ impl Market {
             .as_ref()
             .and_then(|deposit| deposit.cover_by_ms)
             .filter(|_| obstacle.is_none());
+
         let all = [
             obstacle.map(|code| sentence(&wmall_chain_runtime::explain(code))),
             due.map(|by| {
@@ -139,6 +143,7 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             coverage,
         ]);
     }
+
     let table = Block::table(
         ("assets", "The chain has no assets."),
         ["asset", "name", "supply", "rate", "deposit", "coverage"],
@@ -147,13 +152,15 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     Ok(Document::new("Assets").section("", [table, links]))
 }
 
-/// Returns the chart and the table of the last 100 postings. A change that was replaced while pending is left out.
+/// Returns the chart and the table of the last 100 rate postings. A change that was replaced while
+/// pending is left out.
 async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     if visit.status.first_indexed.is_none() {
         return Ok(vec![Block::text(
             "No validator keeps a transaction index, so there is no history.",
         )]);
     }
+
     let mut prices: Vec<(u64, u64, Receipt)> = Vec::new();
     for entry in visit
         .rpc
@@ -167,6 +174,7 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
         let Some(Event::Rate { current, next, .. }) = Event::of(&receipt).last() else {
             continue;
         };
+
         prices.retain(|(from_ms, ..)| {
             *from_ms <= current.from_ms || next.is_some_and(|next| next.from_ms == *from_ms)
         });
@@ -179,9 +187,11 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
             }
         }
     }
+
     let (Some(first), Some(last)) = (prices.first(), prices.last()) else {
         return Ok(vec![Block::text("No rate has been posted.")]);
     };
+
     let end = last.0.max(now_ms());
     let points = prices
         .iter()
@@ -199,6 +209,7 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
                 price_cell(*price),
             ]
         });
+
     Ok(vec![
         Block::Chart(Plot {
             key: "rate_history",
@@ -225,6 +236,7 @@ fn with_backing(visit: &Visit<'_>, page: Document, backing: &Backing) -> Documen
             proof,
         ]
     });
+
     let columns = ["gateway", "attested", "being_withdrawn", "proof"];
     let money = Block::table(
         ("gateways", "No gateway has attested money."),
@@ -235,6 +247,7 @@ fn with_backing(visit: &Visit<'_>, page: Document, backing: &Backing) -> Documen
         .section("Backed by the basket", [basket(visit)])
 }
 
+/// Returns the table of the merchants' points that back POINT.
 pub(super) fn basket(visit: &Visit<'_>) -> Block {
     let rows = visit
         .names
@@ -259,6 +272,7 @@ pub(super) fn basket(visit: &Visit<'_>) -> Block {
                 cells::link("File", format!("/assets/{}/proof", listing.asset)),
             ]
         });
+
     let columns = [
         "asset", "state", "points", "value", "minted", "ceiling", "haircut", "proof",
     ];
@@ -284,6 +298,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
     let names = &visit.names;
     let program = names.program_of(asset.id);
     let key = names.key(asset.id);
+
     let mut figures = vec![("supply", names.amount_cell(asset.id, asset.supply))];
     let mut facts = vec![
         (
@@ -293,6 +308,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
         ("decimals", cells::count(asset.decimals.into())),
         ("asset_id", cells::count(asset.id.0.into())),
     ];
+
     let mut links = vec![("proof_file", format!("/assets/{key}/proof"))];
     links.extend(
         visit
@@ -305,11 +321,13 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
             .is_traded(asset.id)
             .then(|| ("order_book", format!("/market/{key}"))),
     );
+
     let page = Document::new(if asset.name == key {
         key
     } else {
         format!("{} ({key})", asset.name)
     });
+
     let Some(program) = program else {
         let backing = names
             .backing
@@ -321,6 +339,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
                 ("backed_by_points", cells::point(all.minted)),
             ]
         }));
+
         let page = page.section(
             "",
             [
@@ -333,6 +352,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
             .into_iter()
             .fold(page, |page, backing| with_backing(visit, page, backing)));
     };
+
     let market = Market::of(visit, program).await?;
     figures.extend([
         ("rate", market.price()),
@@ -362,12 +382,14 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
             ("rate_valid_until", cells::time(rate.at(now_ms()).until_ms)),
         ]);
     }
+
     if visit.viewer.may_see(Audience::Account(program.merchant)) {
         links.push((
             "merchant_console",
             format!("/merchants/{}", program.merchant.address()),
         ));
     }
+
     let meaning = Block::text(
         "Coverage is the merchant's deposit as a share of the value of all its outstanding points.",
     );
@@ -384,6 +406,7 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
 
 pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Result<Document> {
     visit.require(Audience::Auditors)?;
+
     let asset = find(visit, name)?;
     let key = visit.names.key(asset.id);
     let mut page = visit
@@ -392,6 +415,7 @@ pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Re
         .await?;
     page.holders
         .sort_by_key(|holder| std::cmp::Reverse(holder.balance));
+
     let listed = page
         .holders
         .iter()
@@ -407,6 +431,7 @@ pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Re
     let more = page
         .next
         .map(|after| ("more", format!("/assets/{key}/holders?after={after}")));
+
     let blocks = [
         Block::Figures(vec![
             ("supply", amount(asset.supply)),

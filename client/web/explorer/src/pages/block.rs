@@ -24,7 +24,8 @@ use crate::words;
 
 /// Number of a segment's chunks whose disks are listed.
 const CHUNKS: usize = 64;
-/// Number of transactions up to which a page fetches the whole block. A larger one could outlast the page on a slow link.
+/// Number of transactions up to which a page fetches the whole block. Fetching a larger block over
+/// a slow link could make the page time out.
 const SMALL_BLOCK: usize = 2_000;
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -61,6 +62,7 @@ async fn place(
         else {
             continue;
         };
+
         let (manifest, pool) = store
             .manifest(&Source::Object(bucket.clone(), object.name.clone()))
             .await?;
@@ -70,6 +72,7 @@ async fn place(
             .now
             .worst()
             .as_str();
+
         let mut disks = BTreeMap::<_, [u64; 2]>::new();
         for chunk in manifest.chunks().iter().take(CHUNKS) {
             for piece in store
@@ -83,6 +86,7 @@ async fn place(
                     [usize::from(piece.state != PieceState::Live)] += 1;
             }
         }
+
         let kind = if kind == Kind::Segment {
             "sealed"
         } else {
@@ -118,11 +122,13 @@ async fn place(
             .chain(limit)
             .collect());
     }
+
     Ok(vec![Block::text(
         "The validators have not archived this block yet.",
     )])
 }
 
+/// Describes where the store keeps a block, or explains why the location is unknown.
 async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
     let genesis = visit.site.chain.genesis();
     match &visit.site.store {
@@ -149,7 +155,8 @@ async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
     }
 }
 
-/// Returns a final block's receipts with their transactions. A token with a restricted role gets none.
+/// Returns a final block's receipts with their transactions. Returns `None` if the block cannot be
+/// fetched, as when the RPC token has a restricted role.
 async fn contents(visit: &Visit<'_>, height: u64) -> Option<Contents> {
     let block = decode::<wmall_archive::FinalBlock>(&visit.rpc.block_proof(height).await.ok()?.0)
         .ok()?
@@ -160,6 +167,7 @@ async fn contents(visit: &Visit<'_>, height: u64) -> Option<Contents> {
         .flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
     let mut all =
         BTreeMap::from_iter(all.map(|transaction| (transaction.unsigned.id(), transaction)));
+
     Some(
         block
             .receipts
@@ -169,7 +177,8 @@ async fn contents(visit: &Visit<'_>, height: u64) -> Option<Contents> {
     )
 }
 
-/// Like [`contents`], for some transactions. Returns `None` if the validator has pruned one from its index.
+/// Like [`contents`], for the given transactions only. Returns `None` if the validator has pruned
+/// any of them from its index.
 async fn some_contents(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<Contents> {
     let fetch = |id: TransactionId| async move {
         let view = visit.rpc.transaction(id.into()).await.ok()?;
@@ -182,6 +191,7 @@ async fn some_contents(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<Conte
             ),
         ))
     };
+
     let found: Vec<_> = stream::iter(ids.to_vec())
         .map(fetch)
         .buffered(8)
@@ -205,10 +215,12 @@ pub(super) async fn summaries(
             found => found,
         },
     };
+
     let rows = ids.into_iter().map(|id| {
         let Some((receipt, transaction)) = contents.as_ref().and_then(|all| all.get(&id)) else {
             return [cells::transaction(id), cells::none()];
         };
+
         let unsigned = transaction
             .as_ref()
             .map(|transaction| &transaction.unsigned);
@@ -233,6 +245,7 @@ pub(super) async fn summaries(
 pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
     let block = visit.rpc.block(Some(height)).await?;
     let path = format!("/blocks/{height}");
+
     let (ids, links) = paged(
         block.transactions.iter().map(|id| TransactionId(id.0)),
         &path,
@@ -244,6 +257,7 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
         ["id", "summary"],
         rows,
     );
+
     let facts = vec![
         ("height", count(height)),
         ("stage", stage(block.is_final)),
@@ -260,6 +274,7 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
             .is_final
             .then(|| ("proof_file", format!("{path}/proof"))),
     ];
+
     Ok(Document::new(tr!("Block {}", grouped(height, 0)))
         .section(
             "",

@@ -60,6 +60,7 @@ fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
             count(block.transactions.len() as u64),
         ]
     }));
+
     let older = (first > 1).then(|| ("older", format!("/blocks?before={first}")));
     let columns = ["height", "time", "hash", "stage", "transactions"];
     [
@@ -68,7 +69,8 @@ fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
     ]
 }
 
-/// Adds the table of blocks. People see neighbouring empty blocks as one row, and JSON has each block.
+/// Adds the table of blocks. The HTML folds consecutive empty blocks into one row; the JSON lists
+/// every block.
 fn with_blocks(page: Document, title: &str, all: &[BlockView], rows: usize) -> Document {
     let folded =
         all.chunk_by(|one, other| one.transactions.is_empty() && other.transactions.is_empty());
@@ -97,6 +99,7 @@ async fn transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
             ]
         }));
     }
+
     Block::table(
         ("transactions", "The recent blocks have no transactions."),
         ["id", "summary", "block", "time"],
@@ -114,6 +117,7 @@ fn validator((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
             none(),
         ];
     };
+
     let grade = match status.state.as_str() {
         "active" | "watching" => "stable",
         "diverged" | "forked" => "danger",
@@ -145,6 +149,7 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
     } else {
         tr!("{} blocks behind", visit.lag)
     };
+
     let figures = vec![
         (
             "final_height",
@@ -175,6 +180,7 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
         ("epoch", count(status.epoch)),
         ("waiting_transactions", count(status.pool)),
     ];
+
     let columns = [
         "validator",
         "state",
@@ -188,6 +194,7 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
         columns,
         validators,
     );
+
     let blocks = newest(visit, status.height, RECENT).await?;
     let page = Document::new("Chain")
         .live()

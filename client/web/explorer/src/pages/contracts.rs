@@ -1,4 +1,4 @@
-//! The members' contracts. Only its owner and auditors see a contract's keys.
+//! The members' contracts. A contract's storage is shown only to its owner and to auditors.
 
 use wmall_chain_api::Hex;
 use wmall_chain_runtime::Audience;
@@ -39,6 +39,7 @@ pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             state(one),
         ]
     });
+
     let table = Block::table(
         ("contracts", "No member has deployed a contract."),
         ["id", "name", "owner", "state"],
@@ -56,6 +57,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
         .into_iter()
         .find(|one| one.id == id)
         .ok_or_else(|| not_found("there is no such contract"))?;
+
     let facts = Block::Facts(vec![
         ("state", state(&one)),
         ("owner", visit.account(&one.owner)),
@@ -75,10 +77,13 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
         &format!("?contract={id}"),
     );
     let page = Document::new(tr!("Contract {}: {}", id, one.name)).section("", [facts, call]);
+
     if !visit.viewer.may_see(Audience::Account(one.owner)) {
         return Ok(page);
     }
-    // Hexadecimal digits keep the spaces around a key.
+
+    // The cursor is hex-encoded, because parameters are trimmed and a key may start or end with a
+    // space.
     let after = data_encoding::HEXLOWER
         .decode(query.text("after").as_bytes())
         .ok()
@@ -91,6 +96,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<D
             after,
         })
         .await?;
+
     let rows = slots
         .iter()
         .take(ROWS)

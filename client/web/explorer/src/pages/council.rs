@@ -27,6 +27,7 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
     let mut all = Vec::from_iter(visit.names.members.values());
     all.sort_by_key(|member| member.id);
     let (members, links) = paged(all.into_iter(), path, query)?;
+
     let rows = members.into_iter().map(|member| {
         let program = visit.names.programs.get(&member.account);
         [
@@ -55,6 +56,7 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
         ["member", "roles", "status", "points", "proof"],
         rows,
     );
+
     let names = ["admit_member", "set_status", "admit_data_provider"];
     Ok([
         table,
@@ -76,6 +78,7 @@ pub(super) async fn members(visit: &Visit<'_>, query: &Params) -> Result<Documen
 
 pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
     visit.require(Audience::Governance)?;
+
     let (keys, threshold) = visit.site.chain.council().await?;
     let keys = Block::table(
         ("keys", ""),
@@ -83,6 +86,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
         keys.iter().map(|key| [cells::words(show_key(key))]),
     );
     let needed = Block::Facts(vec![("signatures_needed", cells::count(threshold.into()))]);
+
     let disputes: Vec<Statement> = visit.query(queries::DisputedStatements {}).await?;
     let disputes = disputes.iter().map(
         |Statement {
@@ -110,6 +114,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
         ["period", "merchant", "reason", "deadline"],
         disputes,
     );
+
     let number = |value: u64| Cell::new(grouped(value, 0), value.to_string()).class("number");
     let parameters = visit
         .rpc
@@ -129,6 +134,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
         ["name", "meaning", "value", "next_epoch"],
         parameters,
     );
+
     Ok(Document::new("Council")
         .section(
             "Decisions",

@@ -35,12 +35,14 @@ impl Row {
             .map(|bytes| decode::<Transaction>(&bytes.0))
             .transpose()?
             .map(|found| found.unsigned);
+
         let is_whole = visit.viewer.sight(unsigned.as_ref(), Some(&receipt)) == Sight::Whole;
         let (receipt, unsigned) = if is_whole {
             (receipt, unsigned)
         } else {
             (visit.viewer.own_part(&receipt), None)
         };
+
         let summary = match &unsigned {
             Some(unsigned) => words::action(&visit.names, &unsigned.body, Some(&receipt)),
             None => words::effects(&visit.names, &receipt),
@@ -77,11 +79,12 @@ async fn height_at(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
     Ok(low)
 }
 
-/// Returns the start of the UTC day in a parameter.
+/// Parses a date parameter, and returns the start of that UTC day in milliseconds.
 fn day(query: &Params, name: &str) -> Result<Option<u64>> {
     let Some(text) = query.optional::<String>(name)? else {
         return Ok(None);
     };
+
     let time = humantime::parse_rfc3339(&format!("{text}T00:00:00Z")).ok();
     let since = time.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
     since
@@ -99,12 +102,14 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
             .map(|asset| asset.id.0)
             .ok_or_else(|| invalid(format!("there is no asset {name:?}")))
     });
+
     let direction = match query.text("direction") {
         "" => None,
         "in" => Some(Direction::In),
         "out" => Some(Direction::Out),
         _ => return Err(invalid("the direction must be \"in\" or \"out\"")),
     };
+
     let cursor = query.optional::<String>("before")?.map(|text| {
         let place = text
             .split_once('-')
@@ -113,12 +118,14 @@ pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<Activity
             .map(|(height, index)| PlaceView { height, index })
             .ok_or_else(|| invalid("this link to an older page is invalid"))
     });
+
     let from = day(query, "from")?;
     let to = day(query, "to")?;
     let mut filter = ActivityFilter::default();
     if from.zip(to).is_some_and(|(from, to)| from > to) {
         return Err(invalid("the first day is after the last"));
     }
+
     (filter.asset, filter.direction, filter.before) =
         (asset.transpose()?, direction, cursor.transpose()?);
     if let Some(from) = from {
@@ -159,10 +166,12 @@ pub(super) async fn table(
             None,
         ));
     }
+
     let page = visit
         .rpc
         .activity(Feed::Account(account.into()), filter, rows)
         .await?;
+
     let names = &visit.names;
     let mut all = Vec::new();
     for entry in &page.entries {
@@ -180,6 +189,7 @@ pub(super) async fn table(
             } else {
                 [Cell::new("", entry.time_ms), Cell::new("", value)]
             };
+
             let balance = change
                 .and_then(|change| Some(names.amount_cell(AssetId(change.asset), change.balance?)));
             let change =
@@ -192,6 +202,7 @@ pub(super) async fn table(
             ]);
         }
     }
+
     let table = Block::table(
         ("history", "No transactions."),
         ["time", "transaction", "change", "balance"],
@@ -211,9 +222,10 @@ pub(super) async fn table(
     ))
 }
 
-/// Exports the selected entries, oldest first. An export is complete or fails.
+/// Exports the selected entries, oldest first. Fails rather than returning a partial export.
 pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Reply> {
     visit.require(Audience::Account(account))?;
+
     let mut filter = filter(visit, query).await?;
     let names = &visit.names;
     let mut rows = Vec::new();
@@ -237,6 +249,7 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
             );
             return Err(invalid(reason).hint("Choose a later first day."));
         }
+
         for entry in &page.entries {
             let Row {
                 receipt,
@@ -276,11 +289,14 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
                 );
             }
         }
+
         filter.before = page.next;
         if page.next.is_none() {
             break;
         }
     }
+
+    // The rows were collected newest first and are written in reverse, so the header goes last.
     rows.push(
         [
             "time_utc",

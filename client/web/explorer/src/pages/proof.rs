@@ -22,6 +22,7 @@ fn member(visit: &Visit<'_>, account: &AccountId) -> Result<u32> {
 
 fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
     let mut claims = vec![Claim::Asset { asset }, Claim::Terms { asset }];
+
     if let Some(merchant) = visit
         .names
         .program_of(asset)
@@ -38,6 +39,7 @@ fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
         ]);
         claims.push(Claim::Listing { asset });
     }
+
     if let Some(backing) = visit
         .names
         .backing
@@ -54,6 +56,7 @@ fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
             asset: valued.listing.asset,
         }));
     }
+
     Ok(claims)
 }
 
@@ -68,6 +71,8 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             let found = transaction::find(visit, id)
                 .await?
                 .ok_or_else(|| not_found("this transaction is not final"))?;
+            // The proof reveals the whole transaction, so a caller that may see only its own part
+            // is denied.
             visit.require(if found.sight == Sight::Whole {
                 Audience::Everyone
             } else {
@@ -84,6 +89,7 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
             let account = parsed(id)?;
             visit.require(Audience::Account(account))?;
             let asset = asset::find(visit, query.text("asset"))?.id;
+
             let mut claims = vec![
                 Claim::Balance { account, asset },
                 Claim::Asset { asset },
@@ -118,6 +124,7 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
         ["merchants", id, "statements", period] => {
             let account = parsed(id)?;
             let period = parsed(period)?;
+            // Checks that the statement is closed and that the caller may see it.
             merchant::closed(visit, account, period).await?;
             (
                 format!("statement-{period}"),
@@ -144,6 +151,7 @@ pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) ->
         }
         _ => return Err(not_found("this page has no proof")),
     };
+
     Ok(Reply::File(
         format!("{name}.proof"),
         visit.site.chain.proof_file(&claims).await?,

@@ -13,13 +13,14 @@ use crate::language::{tr, verbatim, word};
 use crate::site::Visit;
 
 const MAX_RESULTS: usize = 25;
-/// Number of members among whose references an auditor's search looks.
+/// Maximum number of members whose references an auditor's search checks.
 const MAX_SENDERS: usize = 100;
 
 /// The kind, the label and the path of a result.
 type Found = (&'static str, String, String);
 
-/// Returns the page that the caller may see of an account: its own, or else that of its points.
+/// Returns the path to show for an account: the account's page if the caller may see it, or else
+/// the public page of its points or the list of members.
 fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
     match visit.names.programs.get(account) {
         _ if visit.viewer.may_see(Audience::Account(*account)) => account_path(account),
@@ -29,8 +30,9 @@ fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
     }
 }
 
-/// A reference counts per sender, so it is looked up for the caller's accounts, or for the address or symbol that
-/// precedes it.
+/// Finds the payments and till entries with a reference. References are unique only per sender, so
+/// the lookup covers the caller's accounts, the first members for an auditor, and any address or
+/// symbol that precedes the reference.
 async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
     let names = &visit.names;
     let viewer = &visit.viewer;
@@ -57,6 +59,7 @@ async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
                 .map(|id| (id, reference.trim())),
         );
     }
+
     let mut found = Vec::new();
     for (sender, reference) in candidates {
         let payment = visit
@@ -84,6 +87,7 @@ async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
             ));
         }
     }
+
     Ok(found)
 }
 
@@ -91,6 +95,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     if !(1..=300).contains(&text.len()) {
         return Err(invalid("a search needs 1 to 300 bytes"));
     }
+
     match text.parse::<AccountId>() {
         Ok(id) if !text.to_lowercase().starts_with("wmall") && !is_account(visit, id).await => {
             return Ok(Reply::Redirect(format!("/transactions/{id}")));
@@ -103,6 +108,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         }
         Err(_) => {}
     }
+
     let names = &visit.names;
     let lower = text.to_lowercase();
     let height = text
@@ -118,6 +124,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
             format!("/blocks/{height}"),
         )
     }));
+
     let by_symbol = names.find(text).filter(|_| text.parse::<u32>().is_err());
     found.extend(by_symbol.map(|asset| {
         (
@@ -126,6 +133,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
             format!("/assets/{}", names.key(asset.id)),
         )
     }));
+
     let members = names
         .members
         .values()
@@ -137,7 +145,9 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
             page_of(visit, &member.account),
         )
     }));
+
     found.extend(references(visit, text).await?);
+
     match &found[..] {
         [] => Err(not_found(tr!(
             "nothing that you may see matches {}",
@@ -161,7 +171,8 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     }
 }
 
-/// Whether hexadecimal digits name a member, or an account with balances that the caller may see.
+/// Whether `id` is a member, or an account that has balances and that the caller may see. The
+/// search treats any other hexadecimal id as a transaction id.
 async fn is_account(visit: &Visit<'_>, id: AccountId) -> bool {
     visit.names.members.contains_key(&id)
         || visit.viewer.may_see(Audience::Account(id))

@@ -28,20 +28,24 @@ pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<Found>> {
     if visit.rpc.lookup(id).await?.state != TransactionState::Final {
         return Ok(None);
     }
+
     let view = visit.rpc.transaction(id).await?;
     let Some(proof) = view.proof.filter(|_| view.stage == Stage::Final) else {
         return Ok(None);
     };
+
     let proof: FinalReceipt = decode(&proof.0)?;
     let unsigned = view
         .transaction
         .map(|bytes| decode::<Transaction>(&bytes.0))
         .transpose()?
         .map(|found| found.unsigned);
+
     let sight = visit.viewer.sight(unsigned.as_ref(), Some(&proof.receipt));
     if sight == Sight::Nothing {
         visit.require(Audience::Auditors)?;
     }
+
     Ok(Some(Found {
         sight,
         unsigned,
@@ -83,6 +87,7 @@ async fn unfinished(visit: &Visit<'_>, id: Hex) -> Result<Document> {
             "The transaction is on its way. This page follows it.",
         ),
     };
+
     let facts = Block::Facts(vec![
         ("id", cells::id(id)),
         ("stage", badge(&name_of(state), grade)),
@@ -106,6 +111,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     else {
         return unfinished(visit, id).await;
     };
+
     let names = &visit.names;
     let is_whole = sight == Sight::Whole;
     let (receipt, unsigned) = if is_whole {
@@ -117,6 +123,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         || words::effects(names, &receipt),
         |found| words::action(names, &found.body, Some(&receipt)),
     );
+
     let mut facts = vec![
         ("id", cells::id(TransactionId(id.0))),
         ("stage", badge("final", "stable")),
@@ -127,6 +134,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         ("block", cells::block(proof.header.sequence.0)),
         ("time", cells::time(proof.header.time.0)),
     ]);
+
     let mut details = Vec::new();
     if let Some(unsigned) = &unsigned {
         let fee_asset = receipt
@@ -149,6 +157,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
             },
         ));
         facts.extend(words::notes(names, &unsigned.body));
+
         if let Some((module, action)) = decode_act(&unsigned.body) {
             let text = Some(action.to_string()).filter(|text| text.len() <= MAX_ACTION);
             let action = Cell::new(
@@ -162,6 +171,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
             ]));
         }
     }
+
     let proof = match is_whole {
         true => Block::Links(vec![("proof_file", format!("/transactions/{id}/proof"))]),
         false => Block::text(
@@ -177,6 +187,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         ["event"],
         events,
     );
+
     let head = [
         Block::Figures(vec![("summary", cells::words(summary))]),
         Block::Facts(facts),

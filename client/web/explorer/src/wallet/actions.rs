@@ -1,7 +1,7 @@
 //! Actions between their review and their outcome, at `/actions/ID`.
 //!
-//! Confirming takes the plan out of its action, so it runs once however often the button is pressed. It runs in its
-//! own task, so closing the page does not interrupt it.
+//! Confirming takes the plan out of its action, so the plan runs once however often the button is
+//! pressed. The plan runs in its own task, so closing the page does not interrupt it.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -32,16 +32,19 @@ const REVIEW_LIFE: Duration = Duration::from_secs(600);
 /// How long a confirmation waits for the outcome, before it shows a page that follows the action.
 const WAIT: Duration = Duration::from_secs(10);
 
-/// What confirming does.
+/// The work that runs when the user confirms an action.
 pub(super) enum Plan {
     /// Sends a transaction of the wallet's account, unless its fee has risen.
     Own(Box<wmall_client::Plan>, Option<Box<Checkout>>),
     /// Signs a council decision, and sends it if it has enough signatures then.
     Decision(Box<CheckedDraft>),
+    /// Records the rows of a till export.
     Import(Box<(Export, Program, MemberSecret)>),
+    /// Updates a shop's catalogue.
     Catalogue(Box<Import>),
 }
 
+/// An action as it is shown to the user for confirmation.
 pub(super) struct Review {
     pub(super) summary: String,
     pub(super) facts: Vec<(&'static str, Cell)>,
@@ -51,17 +54,19 @@ pub(super) struct Review {
 #[derive(Clone)]
 enum State {
     InReview,
-    /// With the number of an import's rows that are done.
+    /// The action is running. For a till import, holds the number of rows done so far.
     Running(u64),
     Final(Hex),
-    /// A decision that must go on as a file, and what to do with it.
+    /// A signed decision that the user must pass on as a file: the file's bytes, and the
+    /// instructions.
     Signed(Vec<u8>, &'static str),
     Imported {
         recorded: u64,
         repeated: u64,
         warnings: Vec<String>,
     },
-    /// With the transaction that may still execute and its expiry time, if any.
+    /// The action failed. If its transaction may still execute, holds the transaction's id and
+    /// expiry time.
     Failed(PageError, Option<(Hex, u64)>),
 }
 
@@ -108,6 +113,7 @@ async fn send(
     if let Some(checkout) = checkout {
         checkout.begin(site, key).await?;
     }
+
     let (state, has_succeeded) = match planner.send(plan, Stage::Final).await {
         Ok(done) => match done.acknowledged {
             Acknowledged::Final(proof) => (executed(site, &proof), Some(proof.receipt.code == 0)),
@@ -119,6 +125,7 @@ async fn send(
             (state, has_failed.then_some(false))
         }
     };
+
     if let Some((checkout, is_placed)) = checkout.zip(has_succeeded) {
         checkout.finish(site, is_placed).await;
     }
@@ -128,7 +135,9 @@ async fn send(
 /// Waits until a transaction is final, or can no longer execute.
 async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
     loop {
-        // An idle chain has no block after the expiry time. There, every validator must have let the transaction go.
+        // An idle chain produces no block after the expiry time. In that case, the transaction
+        // counts as expired a minute later, provided that every validator responds and none still
+        // holds it.
         let chain = site
             .connection()
             .await
@@ -139,6 +148,7 @@ async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
             if let Some(proof) = &found.receipt {
                 return executed(site, proof);
             }
+
             let is_late = now_ms() > until_ms + 60_000 && found.unreachable.is_empty();
             let is_over = chain.is_some_and(|chain| chain.block_time_ms > until_ms || is_late);
             if is_over
@@ -155,16 +165,20 @@ async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
                 );
             }
         }
+
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
 }
 
+/// Signs a council decision and sends it. Returns a file instead if the decision needs more
+/// signatures, or if it is a membership change or an upgrade.
 async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
     // A decision that has all its signatures is sent as it is.
     let decision = checked
         .clone()
         .sign(key)
         .unwrap_or_else(|_| checked.transaction().clone());
+
     let needed = usize::from(decision.unsigned.signatures);
     if decision.signatures.len() < needed {
         return State::Signed(
@@ -172,6 +186,7 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
             "Send the file to another council member, who opens it under \"Review decision\".",
         );
     }
+
     if matches!(
         Act::of(&decision.unsigned.body),
         Some(Act::Membership { .. } | Act::Upgrade { .. })
@@ -181,6 +196,7 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
             "Send the file with wmall chain submit, which first checks that the chain would keep running.",
         );
     }
+
     match site.chain.send(&decision).await {
         Ok(proof) => executed(site, &proof),
         Err(error) => {
@@ -204,6 +220,7 @@ impl Action {
             return Err(invalid("the review is more than ten minutes old")
                 .hint("Nothing was sent. Start the action again."));
         }
+
         match plan {
             Plan::Own(plan, checkout) => {
                 Box::pin(send(site, &key, *plan, checkout.as_deref())).await
@@ -225,7 +242,9 @@ impl Action {
                     program,
                     secret,
                 };
-                // The review has shown these. Recording adds those about skipped refunds.
+
+                // The review has already shown these warnings. Recording adds new warnings about
+                // skipped refunds.
                 export.findings.warnings.clear();
                 let sent = Box::pin(export.record(&till, |done| {
                     drop(
@@ -239,6 +258,7 @@ impl Action {
                     code: "no_effect",
                     ..invalid(why).hint(hint)
                 })?;
+
                 let warnings = export.findings.warnings;
                 check_rows(&rejected).map_err(|error| PageError {
                     code: "no_effect",
@@ -247,6 +267,7 @@ impl Action {
                     }),
                     ..error.hint("All other rows are recorded.")
                 })?;
+
                 Ok(State::Imported {
                     recorded: sent.recorded,
                     repeated: sent.repeated,
@@ -260,6 +281,7 @@ impl Action {
         let path = format!("/actions/{}", self.id);
         let home = ("back_to_wallet", "/".to_string());
         let status = |text, grade| Block::Facts(vec![("status", cells::badge(text, grade))]);
+
         match self.state.borrow().clone() {
             State::InReview => vec![
                 Block::Form(Form::post(path, [], "Sign and send")),
@@ -324,7 +346,8 @@ impl Action {
 }
 
 impl Actions {
-    /// Stores a review, and leads to its page. The oldest action that is not running makes room.
+    /// Stores a review, and redirects to its page. If the list is full, evicts the oldest action
+    /// that is not pending.
     pub(super) fn add(
         &self,
         Review {
@@ -340,6 +363,7 @@ impl Actions {
                 .position(|action| !action.state.borrow().is_open());
             all.remove(idle.ok_or_else(|| unavailable("busy", "too many actions are running"))?);
         }
+
         let id = format!("{:.32}", secret());
         let state = watch::Sender::new(State::InReview);
         let reply = Reply::Redirect(format!("/actions/{id}"));
@@ -392,6 +416,7 @@ impl Actions {
             let state = action.state.borrow();
             (matches!(*state, State::InReview), state.is_open())
         };
+
         let head = [
             Block::Figures(vec![("summary", cells::words(&action.summary))]),
             Block::Facts(action.facts.clone()),
@@ -409,6 +434,8 @@ impl Actions {
         Ok(Reply::File(format!("decision-{id:.8}.bin"), file))
     }
 
+    /// Starts an action unless it has already started, waits briefly for the outcome, and redirects
+    /// to the result or to the action's page.
     pub(super) async fn confirm(&self, id: &str, site: &Arc<Site>, key: &KeyFile) -> Result<Reply> {
         let action = self.find(id)?;
         let mut state = action.state.subscribe();
@@ -417,6 +444,7 @@ impl Actions {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
+
         if let Some(plan) = plan {
             let action = action.clone();
             let site = site.clone();
@@ -433,6 +461,7 @@ impl Actions {
                 }
             }));
         }
+
         drop(
             tokio::time::timeout(
                 WAIT,
@@ -440,6 +469,7 @@ impl Actions {
             )
             .await,
         );
+
         Ok(Reply::Redirect(match *action.state.borrow() {
             State::Final(id) => format!("/transactions/{id}"),
             _ => format!("/actions/{id}"),

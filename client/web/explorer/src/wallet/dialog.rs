@@ -26,9 +26,11 @@ use crate::site::Visit;
 pub(super) enum Intent {
     /// An action of the wallet's account.
     Act(Body),
+    /// A mall order, with the checkout that stores its address and updates the cart.
     Order(Body, Checkout),
     /// An action of the council, which becomes a draft or a proposal.
     Decide(Body),
+    /// An uploaded council decision to sign.
     Cosign(Box<Transaction>),
     /// An import, which takes many transactions.
     Import(Review),
@@ -36,7 +38,7 @@ pub(super) enum Intent {
     Show(Reply),
 }
 
-/// Why a form has no intent.
+/// The reason why a form's handler returned without an intent.
 pub(super) enum Stop {
     NotSubmitted,
     Failed(PageError),
@@ -64,7 +66,7 @@ pub(super) struct Dialog<'a> {
     pub(super) form: Form,
     /// The title and the explanation, once the form is complete.
     pub(super) heading: Option<[&'static str; 2]>,
-    /// What the review shows besides the action.
+    /// Extra facts to show on the review page.
     pub(super) facts: Vec<(&'static str, Cell)>,
 }
 
@@ -77,7 +79,7 @@ pub(super) struct Input<'a> {
 }
 
 impl<'a> Dialog<'a> {
-    /// Adds a field ahead of those of [`Self::ask`].
+    /// Adds a field, which appears before the fields passed to [`Self::ask`].
     #[must_use]
     pub(super) fn field(&mut self, field: Field) -> Input<'a> {
         let name = field.name;
@@ -109,13 +111,14 @@ impl<'a> Dialog<'a> {
         self.file.map(|_| inputs).ok_or(Stop::NotSubmitted)
     }
 
-    /// Renders the form with its values, so that a mistake loses no typing.
+    /// Renders the form with its submitted values, so that the user's input survives an error.
     pub(super) fn page(self, stop: Stop) -> Result<Reply> {
         let error = match stop {
             Stop::Failed(error) if self.heading.is_none() => return Err(error),
             Stop::Failed(error) => error.blocks().to_vec(),
             Stop::NotSubmitted => Vec::new(),
         };
+
         let [title, about] = self.heading.unwrap_or_default();
         let about = (!about.is_empty()).then(|| Block::text(about));
         Ok(Document::new(title)
@@ -153,6 +156,7 @@ impl<'a> Input<'a> {
         self.values.optional(self.name)
     }
 
+    /// Returns the input, or `None` if it is empty.
     pub(super) fn filled(self) -> Option<Self> {
         (!self.text().is_empty()).then_some(self)
     }
@@ -164,6 +168,7 @@ impl<'a> Input<'a> {
         )
     }
 
+    /// Parses the selected option as the serialised name of an enum variant.
     pub(super) fn choice<T: DeserializeOwned>(self) -> Result<T> {
         serde_json::from_value(json!(self.text())).map_err(invalid)
     }

@@ -46,8 +46,10 @@ pub(super) async fn page(
             "all_transactions",
             account_path(&account),
         )])]);
+
     let mut more = forms(&["sign_in_to_explorer", "name_guardians", "recover_account"]);
-    // A phrase cannot hold the account and the earlier keys of a replacement key.
+    // A replacement key's file also holds the account and the earlier keys, which a seed phrase
+    // cannot restore.
     let has_phrase = has_phrase && account == wmall_ledger::AccountId::of(&key.public());
     more.extend(has_phrase.then(|| ("show_seed_phrase", "/keystore/phrase".into())));
     let address = [
@@ -55,6 +57,7 @@ pub(super) async fn page(
         Block::Code("address", account.address()),
         Block::Links(more),
     ];
+
     // A validator of an earlier release does not know the query.
     let protection: Protection = visit
         .query(queries::Protection { account })
@@ -67,6 +70,7 @@ pub(super) async fn page(
     let warning = warning
         .into_iter()
         .filter(|_| !protection.requests.is_empty());
+
     Ok(Document::new("Your points")
         .live()
         .section(
@@ -87,6 +91,7 @@ pub(super) fn sign_in(key: &KeyFile, challenge: &str) -> Result<Reply> {
         invalid("this is not a challenge")
             .hint("Copy the whole text from the explorer's sign-in page.")
     })?;
+
     let warning = tr!(
         "Paste this response only into the page at {}. Whoever has it can see your account, but cannot spend from it.",
         url

@@ -48,6 +48,7 @@ fn key_of(phrase: &str) -> Result<KeyFile> {
             words.len()
         )));
     }
+
     let seed = Mnemonic::parse_normalized(&words.join(" ")).map_err(|why| match why {
         bip39::Error::UnknownWord(at) => {
             invalid(tr!("word {} is not a word of seed phrases", at + 1))
@@ -72,6 +73,7 @@ fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
     if form.0.get("again").map(String::as_str) != Some(passphrase) {
         return Err(invalid("the two passphrases differ"));
     }
+
     // A crash or a full disk leaves only the temporary file, never a damaged keystore.
     let part = file.with_extension(format!("part-{:.8}", crate::sign_in::secret()));
     let sync =
@@ -83,13 +85,15 @@ fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
             .map_err(|why| why.to_string())
     });
     let _ = std::fs::remove_file(&part);
+
     let hint = "Free some space, or choose another file with wmall wallet open --keystore FILE.";
     linked.map_err(|why| {
         unavailable("local", tr!("cannot write {}: {}", file.display(), why)).hint(hint)
     })
 }
 
-/// Creates or restores the keystore if there is none, and then opens it. A second click therefore does the same.
+/// Creates or restores the keystore if there is none, and then opens it, so submitting a form twice
+/// is harmless.
 fn open(file: &Path, action: &str, form: &Params) -> Result<KeyFile> {
     let restored = (action == "restore")
         .then(|| key_of(form.text("phrase")))
@@ -101,6 +105,7 @@ fn open(file: &Path, action: &str, form: &Params) -> Result<KeyFile> {
             .map_err(|why| unavailable("local", why))?;
         create(file, &key, form)?;
     }
+
     let hint = "If you have forgotten it, run wmall wallet open --keystore NEW-FILE and restore the wallet from its seed phrase.";
     let key = KeyFile::unseal(file, form.0.get("passphrase").map_or("", String::as_str)).map_err(
         |why| match why {
@@ -108,6 +113,7 @@ fn open(file: &Path, action: &str, form: &Params) -> Result<KeyFile> {
             SealError::File(why) => unavailable("local", why).hint(hint),
         },
     )?;
+
     match restored {
         Some(other) if other.public() != key.public() => {
             Err(invalid("the keystore already has another key").hint(hint))
@@ -130,6 +136,7 @@ fn first_page(notice: Vec<Block>) -> Document {
         [&[phrase][..], &passphrases()].concat(),
         "Restore wallet",
     );
+
     let page = Document::new("Welcome");
     (if notice.is_empty() {
         page
@@ -194,6 +201,7 @@ impl Keystore {
         let Some(file) = self.file.clone() else {
             return Ok(home());
         };
+
         let action = request
             .path
             .strip_prefix("/keystore/")
@@ -204,10 +212,12 @@ impl Keystore {
         } else {
             None
         };
+
         if form.is_some() && action == "lock" {
             self.set(None);
             return Ok(home());
         }
+
         let wanted = action.clone();
         let (opened, exists) = wmall_tasks::blocking(move || {
             let file = file.lock().unwrap_or_else(PoisonError::into_inner);
@@ -215,6 +225,7 @@ impl Keystore {
         })
         .await
         .map_err(|why| unavailable("internal", why))?;
+
         let notice = match opened {
             Some(Ok(key)) => {
                 self.set(Some(key.clone()));
@@ -227,6 +238,7 @@ impl Keystore {
             Some(Err(error)) => error.blocks().into(),
             None => Vec::new(),
         };
+
         let (title, path, button) = match action.as_str() {
             _ if !exists => return Ok(first_page(notice).into()),
             "phrase" => ("Show your seed phrase", "/keystore/phrase", "Show"),
@@ -256,6 +268,7 @@ mod tests {
             phrase.starts_with("legal winner thank year wave") && phrase.ends_with("worth title"),
             "{phrase}"
         );
+
         let numbered: String = phrase
             .split(' ')
             .enumerate()
@@ -268,6 +281,7 @@ mod tests {
         ] {
             assert_eq!(key_of(written).unwrap().public(), key.public());
         }
+
         for (wrong, reason) in [("winer", "word 2 "), ("", "has 23"), ("zoo", "is wrong")] {
             assert!(
                 key_of(&phrase.replacen("winner", wrong, 1))

@@ -62,7 +62,7 @@ pub struct WalletOptions {
     pub cart_directory: PathBuf,
 }
 
-/// A wallet that has its socket.
+/// A wallet that is bound to its port and ready to run.
 pub struct Wallet {
     server: Arc<Server>,
     listener: Bounded,
@@ -72,6 +72,7 @@ struct Server {
     site: Arc<Site>,
     /// The host name with the port.
     host: String,
+    /// The secret in the one-time link.
     link_key: String,
     is_link_used: AtomicBool,
     session: String,
@@ -99,6 +100,7 @@ impl Wallet {
             CONNECTIONS,
         )
         .await?;
+
         let server = Server {
             carts: Arc::new(Carts::new(
                 options.cart_directory,
@@ -151,11 +153,13 @@ impl Wallet {
 }
 
 impl Server {
-    /// Checks a request. Returns the reply if the request is for the link.
+    /// Checks a request's host, session and origin. Returns a reply if the request is for the
+    /// one-time link, `/open`.
     fn guard(&self, request: &Request) -> Result<Option<Reply>> {
         if !is_same(request.header(header::HOST), &self.host) {
             return Err(denied("this is not the wallet's address", REOPEN));
         }
+
         let has_session = is_same(request.cookie(COOKIE), &self.session);
         let home = Reply::Redirect("/".into());
         if request.path == "/open" && !has_session {
@@ -169,6 +173,7 @@ impl Server {
                 home.into(),
             )));
         }
+
         if !has_session {
             return Err(denied("this browser has not opened the wallet", REOPEN));
         }
@@ -180,6 +185,7 @@ impl Server {
                 "Nothing was signed.",
             ));
         }
+
         Ok((request.path == "/open").then_some(home))
     }
 
@@ -203,6 +209,7 @@ impl Server {
             heading: None,
             facts: Vec::new(),
         };
+
         let reply = async {
             let intent = forms::run(name, &mut dialog).await?;
             Ok(dialog.conclude(intent, &self.actions).await?)
@@ -279,10 +286,12 @@ impl Server {
         if let Some(reply) = self.guard(request).transpose() {
             return request.respond(reply, bare);
         }
+
         let key = match self.keystore.key() {
             Some(key) if request.segments().first() != Some(&"keystore") => key,
             _ => return request.respond(self.keystore.respond(request).boxed().await, bare),
         };
+
         match self.site.visit(Some(key.account()), false).boxed().await {
             Ok(visit) => {
                 let visit = Visit {
@@ -302,7 +311,8 @@ impl Server {
                     },
                 )
             }
-            // The outcome of an action matters most while no validator responds.
+            // Keep showing actions while no validator responds, which is when their status matters
+            // most.
             Err(error) => match request.segments()[..] {
                 ["actions", id] if !request.is_post => {
                     request.respond(self.actions.page(id).map(Reply::Page), bare)

@@ -22,7 +22,7 @@ fn chain(visit: &Visit<'_>) -> String {
     format!("{:.16}", visit.status.chain.to_string())
 }
 
-/// Checks a request's fields, and returns them in their usual form.
+/// Validates a request's fields, and returns them in canonical form.
 fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
     let asset = visit
         .names
@@ -39,6 +39,7 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
             MAX_REFERENCE
         )));
     }
+
     let values = [
         &visit.names.key(asset.id),
         &show_amount(units, asset.decimals),
@@ -54,8 +55,11 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
     ))
 }
 
-/// Gives a request a reference, so that paying it twice counts once, and leads to its page. References count per payer,
-/// so the payee's own one gets the end of its address: another payee may use the same invoice number.
+/// Gives a request a reference, so that paying it twice counts once, and redirects to the request's
+/// page.
+///
+/// References are unique per payer, and two payees may use the same invoice number. A reference
+/// that the payee chose therefore gets the end of the payee's address as a suffix.
 pub(super) fn create(visit: &Visit<'_>, payee: AccountId, form: &Params) -> Result<Reply> {
     let address = payee.address();
     let reference = match form.text("reference") {
@@ -88,6 +92,7 @@ async fn status(
     else {
         return Ok(unknown);
     };
+
     let amount = parse_amount(fields.text("amount"), wanted.decimals).map_err(invalid)?;
     let pays = |found: &Transaction| match Act::of(&found.unsigned.body) {
         Some(Act::Transfer {
@@ -101,6 +106,7 @@ async fn status(
         }
         _ => false,
     };
+
     let mut filter = ActivityFilter {
         before: None,
         from_height,
@@ -124,11 +130,13 @@ async fn status(
         {
             return Ok(cells::badge("paid", "stable").link(format!("/transactions/{id}")));
         }
+
         filter.before = page.next;
         if page.next.is_none() {
             return Ok(cells::badge("waiting", "warning"));
         }
     }
+
     Ok(unknown)
 }
 
@@ -138,6 +146,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     if !visit.viewer.accounts.contains(&to) {
         return Err(invalid("this request is not for your account"));
     }
+
     let uri = fields
         .url(&format!("wmall:{}", to.address()), &[])
         .replace('+', "%20");
@@ -147,6 +156,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let rows = (0..code.size())
         .map(|y| (0..code.size()).map(|x| code.get_module(x, y)).collect())
         .collect();
+
     let amount = (
         "amount",
         cells::words(format!(
@@ -166,6 +176,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         .into_iter()
         .chain(notes.map(|name| (name, cells::words(fields.text(name)))))
         .collect();
+
     let text = "Give this text to the payer, who pastes it under \"Pay request\". Each payer can pay it once.";
     Ok(Document::new("Payment request")
         .live()
@@ -193,7 +204,7 @@ fn parse(text: &str) -> Option<(AccountId, Params, String)> {
     Some((to.parse().ok()?, fields, chain.get(..16)?.into()))
 }
 
-/// Leads from a request to the form that pays it.
+/// Parses a pasted request, and redirects to the form that pays it.
 pub(super) fn read(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     let (to, given, of_chain) = parse(text).ok_or_else(|| {
         invalid("this is not a complete and unchanged payment request")
@@ -202,6 +213,7 @@ pub(super) fn read(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     if of_chain != chain(visit) {
         return Err(invalid("this request is for another chain"));
     }
+
     Ok(Reply::Redirect(
         checked(visit, &given)?.url("/do/send", &[("to", &to.address())]),
     ))
@@ -226,6 +238,7 @@ mod tests {
             (fields.text("reference"), &*chain),
             ("r1", "0123456789abcdef")
         );
+
         assert!((0..uri.len()).all(|cut| parse(&uri[..cut]).is_none()));
         assert!(parse(&uri.replace("&reference=r1", "")).is_none());
     }

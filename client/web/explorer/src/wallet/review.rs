@@ -16,6 +16,8 @@ use crate::language::{self, tr};
 use crate::{cells, words};
 
 impl Dialog<'_> {
+    /// Turns an intent into a review, and redirects to the review's page. An intent with nothing to
+    /// sign returns its own reply.
     pub(super) async fn conclude(&self, intent: Intent, actions: &Actions) -> Result<Reply> {
         actions.add(match intent {
             Intent::Show(reply) => return Ok(reply),
@@ -30,7 +32,7 @@ impl Dialog<'_> {
                     .await?
             }
             Intent::Decide(body) => {
-                // Every member reads the title, whatever its language.
+                // The title is in English, because members of every language read it.
                 let title = language::IS_CHINESE
                     .sync_scope(false, || words::action(&self.visit.names, &body, None));
                 let motion = Motion::new(
@@ -44,6 +46,8 @@ impl Dialog<'_> {
         })
     }
 
+    /// Converts a planner's error, and renders a rejection with names and symbols in the request's
+    /// language.
     fn with_names(&self, mut error: PlanError) -> PageError {
         if let PlanError::Rejected(rejection) = &mut error {
             let english = rejection.render(&mut words::style(&self.visit.names));
@@ -77,6 +81,7 @@ impl Dialog<'_> {
                 )),
             ));
         }
+
         let mut others = accounts(unsigned);
         others.retain(|other| *other != unsigned.sender && !names.programs.contains_key(other));
         facts.extend(
@@ -85,11 +90,13 @@ impl Dialog<'_> {
                 .map(|other| ("address", cells::id(other.address()))),
         );
         facts.extend(words::notes(names, &unsigned.body));
+
         let fee = match fee {
             0 => Cell::new(tr!("none"), serde_json::Value::Null),
             _ => names.amount_cell(AssetId(self.chain.parameters().await?.fees.asset), fee),
         };
         facts.push(("fee", fee));
+
         Ok(Review {
             summary: words::action(names, &unsigned.body, None),
             facts,
@@ -118,6 +125,7 @@ impl Dialog<'_> {
             .planner(self.key)
             .check_draft(decision.clone(), SigningAs::Council)
             .await?;
+
         let unsigned = &decision.unsigned;
         let signers = Vec::from_iter(
             decision
@@ -133,6 +141,7 @@ impl Dialog<'_> {
                     .hint("Nothing was signed."),
             );
         }
+
         let fee = self
             .chain
             .check_decision(unsigned)
@@ -141,6 +150,7 @@ impl Dialog<'_> {
         let mut review = self
             .review(unsigned, fee, Plan::Decision(checked.into()))
             .await?;
+
         let signed = tr!(
             "{} of {} {}",
             signers.len(),

@@ -44,6 +44,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
             ]);
         }
     }
+
     let rows = vaults.iter().map(|one| {
         [
             visit.account(&one.gateway),
@@ -74,6 +75,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         },
         "",
     );
+
     Ok(start("ERC-20")
         .section("", blocks)
         .section("Stablecoins", [table, form]))

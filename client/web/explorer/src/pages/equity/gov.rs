@@ -44,6 +44,7 @@ fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
         (_, Some(false)) => badge("missing", "danger"),
         (_, None) => badge("not seen yet", "warning"),
     };
+
     let key = show_key(&one.key);
     [
         one.candidate.as_ref().map_or(
@@ -69,6 +70,7 @@ async fn power(visit: &Visit<'_>) -> Result<Vec<Block>> {
             "Admitted members lock WMALL to vote. The weight is the square root of the amount.",
         )]);
     };
+
     let VotingPower { lock, weight } = visit
         .query(queries::VotingPower { member: *member })
         .await?;
@@ -111,6 +113,7 @@ pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
             Block::Links(vec![("proof_file", "/association/proof".into())]),
         ],
     };
+
     let rows = all.contenders.iter().map(|one| contender(visit, one));
     let table = Block::table(
         ("contenders", ""),
@@ -126,6 +129,7 @@ pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
         },
         "",
     );
+
     Ok(start("Association")
         .half("Election", election)
         .half("Your vote", power(visit).await?)
@@ -149,6 +153,7 @@ pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Docum
         .min(all.proposals + 1);
     let from = before.saturating_sub(PROPOSAL_PAGE as u64).max(1);
     let page: Vec<Proposal> = visit.query(queries::Proposals { from }).await?;
+
     let rows = page.iter().rev().filter(|one| one.id < before).map(|one| {
         let title = cells::words(&one.motion.title).link(format!("/proposals/{}", one.id));
         [
@@ -171,6 +176,7 @@ pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Docum
             .into_iter()
             .collect(),
     );
+
     let own = [
         "propose",
         "admit_member",
@@ -207,12 +213,14 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         .into_iter()
         .find(|one| one.id == id)
         .ok_or_else(|| not_found("there is no such proposal"))?;
+
     let polls: Vec<(u64, Poll)> = if visit.has_protocol_4() {
         visit.query(queries::Polls { from: id }).await?
     } else {
         Vec::new()
     };
     let poll = polls.iter().find(|(of, _)| *of == id).map(|(_, poll)| poll);
+
     let (needed, rule) = match one.motion.electorate {
         _ if poll.is_some() => (
             "quorum",
@@ -227,6 +235,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
             "This is a community proposal: it needs a majority of the voting weight, and the quorum.",
         ),
     };
+
     let failure: Option<u16> = visit
         .query(queries::ProposalFailure { proposal: id })
         .await
@@ -237,6 +246,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
             wmall_chain_runtime::explain(code)
         )
     });
+
     let figures = [("yes", one.yes), ("no", one.no)];
     let figures = poll.map_or(figures, |poll| {
         [
@@ -275,6 +285,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ),
         Block::Links(vec![("proof_file", format!("/proposals/{id}/proof"))]),
     ];
+
     let measures = one.motion.measures.iter().map(|measure| {
         let body = measure.body();
         let action = decode_act(&body)
@@ -290,6 +301,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ["measure", "as_signed"],
         measures,
     );
+
     let page = start(tr!("Proposal {}: {}", id, one.motion.title)).section(
         "",
         head.into_iter().chain(poll.into_iter().flat_map(options)),

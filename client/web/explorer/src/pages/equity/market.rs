@@ -19,6 +19,7 @@ fn chart(book: &Book) -> Block {
     let Some(first) = book.auctions.first() else {
         return Block::text("No auction has traded yet.");
     };
+
     let scale = 10f64.powi(PRICE_DECIMALS.into());
     let series = vec![(
         word("price"),
@@ -40,6 +41,7 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
     let Some(account) = visit.viewer.accounts.first() else {
         return Ok(Block::text("Sign in to see your orders."));
     };
+
     let all: Vec<Order> = visit
         .query(queries::MarketOrders { account: *account })
         .await?;
@@ -71,6 +73,7 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
             ]
         },
     );
+
     Ok(Block::table(
         ("orders", "You have no open orders."),
         ["order", "side", "left", "limit", "expires"],
@@ -78,6 +81,7 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
     ))
 }
 
+/// Shows the treasury's prices for WMALL, for each side that still has capacity today.
 async fn treasury(visit: &Visit<'_>) -> Result<Vec<Block>> {
     let mut facts = Vec::new();
     for (key, side) in [
@@ -97,6 +101,7 @@ async fn treasury(visit: &Visit<'_>) -> Result<Vec<Block>> {
                 .map(|price| (key, price_cell(price))),
         );
     }
+
     Ok(if facts.is_empty() {
         Vec::new()
     } else {
@@ -107,7 +112,7 @@ async fn treasury(visit: &Visit<'_>) -> Result<Vec<Block>> {
     })
 }
 
-/// Without a name, this is the market of WMALL.
+/// Returns the market page of the named asset, or of WMALL if there is no name.
 pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Document> {
     let names = &visit.names;
     let asset = name
@@ -118,6 +123,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
     let asset = asset
         .filter(|asset| visit.is_traded(*asset))
         .ok_or_else(|| not_found("there is no market for this asset"))?;
+
     let book: Book = visit.query(queries::OrderBook { asset }).await?;
     let key = names.key(asset);
     let price = |price: Option<u64>| price.map_or(Cell::new("–", json!(null)), price_cell);
@@ -138,6 +144,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
         });
         Block::table(names_of, ["price", "amount"], rows)
     };
+
     let about = Block::text(
         "Orders trade in periodic auctions, all at one price. The order of arrival does not matter.",
     );
@@ -151,6 +158,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
         about,
         visit.forms(&["buy", "sell"], &format!("?asset={key}")),
     ];
+
     let title = tr!("Market of {}", key);
     Ok(if names.wmall().is_some() {
         start(title)

@@ -44,6 +44,7 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
     };
     let span_ms = (listed_ms, months_after(listed_ms, MONTHS));
     let series = vec![(word("released"), (0..=MONTHS).map(released).collect())];
+
     let rows = equity.grants.iter().map(|grant| {
         [
             Cell::new(
@@ -55,6 +56,7 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
             names.amount_cell(equity.asset, grant.released),
         ]
     });
+
     let unlisted = equity
         .listed_ms
         .is_none()
@@ -85,6 +87,7 @@ async fn earnings(visit: &Visit<'_>) -> Result<Vec<Block>> {
             "Sign in to see your dividends and rewards.",
         )]);
     };
+
     let dividends: String = visit
         .query(queries::Dividends {
             account: *account,
@@ -112,6 +115,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         .ok_or_else(|| not_found("the council has not created WMALL"))?;
     let wmall = |units| visit.names.amount_cell(equity.asset, units);
     let rewards: rewards::Overview = visit.query(queries::RewardsOverview {}).await?;
+
     let supply = vec![
         ("supply", wmall(equity.supply)),
         ("earning", wmall(equity.earning)),
@@ -129,6 +133,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         ("trade_budget", point(rewards.budget.trade)),
         ("storage_budget", point(rewards.budget.storage)),
     ];
+
     let periods = rewards.periods.iter().skip(1).take(6).map(|period| {
         [
             cells::time(period.until_ms),
@@ -142,6 +147,7 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
         ["period_end", "fees", "for_trade", "for_storage"],
         periods,
     );
+
     Ok(start("WMALL")
         .section(
             "",

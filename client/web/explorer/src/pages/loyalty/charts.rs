@@ -19,7 +19,8 @@ const MAX_EVENTS: usize = 400_000;
 /// Maximum size of the transactions that are searched for claims of vouchers.
 const MAX_CLAIM_BYTES: usize = 8 << 20;
 
-/// One UTC day. `redeemed` has all burnt units: redemptions, sales for POINT, and refunds.
+/// The totals of one UTC day. `redeemed` counts all burnt units: redemptions, sales for POINT, and
+/// refunds.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Day {
     issued: u64,
@@ -41,6 +42,7 @@ impl Day {
                 _ => {}
             }
         }
+
         for event in Event::of(receipt) {
             if let Event::Recorded { customer, .. } = event {
                 *self.customers.entry(encode(&customer)).or_default() += 1;
@@ -49,7 +51,8 @@ impl Day {
     }
 }
 
-/// Returns each day's number of active members, and of those that had an earlier entry on that day or before.
+/// Returns each day's start, its number of active members, and its number of returning members. A
+/// returning member has an earlier entry, on the same day or before.
 fn members(days: &BTreeMap<u64, Day>) -> Vec<(u64, usize, usize)> {
     let mut seen = BTreeSet::new();
     let count = |(start, day): (&u64, &Day)| {
@@ -62,7 +65,8 @@ fn members(days: &BTreeMap<u64, Day>) -> Vec<(u64, usize, usize)> {
     days.iter().map(count).collect()
 }
 
-/// Counts each voucher that was collected since `start` for its wallet.
+/// Attributes the till entries of each voucher claimed since `start` to the wallet that claimed the
+/// voucher.
 async fn merge_vouchers(
     visit: &Visit<'_>,
     program: &Program,
@@ -73,6 +77,7 @@ async fn merge_vouchers(
     let is_wallet = |customer: &Vec<u8>| matches!(decode(customer), Ok(Customer::Account(_)));
     let has_wallets = days.values().any(|day| day.customers.keys().any(is_wallet));
     let mut bytes = 0;
+
     for _ in 0..if has_wallets {
         MAX_TRANSACTIONS / 100
     } else {
@@ -100,6 +105,7 @@ async fn merge_vouchers(
                 }
             }
         }
+
         filter.before = page.next.filter(|_| {
             page.entries
                 .last()
@@ -125,10 +131,12 @@ pub(crate) async fn charts(
             )]
         }));
     }
+
     let end = (now_ms().max(visit.status.block_time_ms) / DAY_MS + 1) * DAY_MS;
     let start = end - count * DAY_MS;
     let asset = program.asset;
     let scale = 10f64.powi(program.decimals.into());
+
     let mut days = BTreeMap::<u64, Day>::new();
     let mut supply = Vec::new();
     let mut filter = ActivityFilter::default();
@@ -136,6 +144,7 @@ pub(crate) async fn charts(
     let mut events = 0;
     let mut oldest = None;
     let mut cut = None;
+
     loop {
         let page = visit
             .rpc
@@ -149,7 +158,8 @@ pub(crate) async fn charts(
                 .first()
                 .and_then(|change| Some((change, change.balance?)))
             {
-                // Entries come newest first, so a day's first one has its closing supply.
+                // Entries come newest first, so the first entry seen for a day has the day's
+                // closing supply.
                 supply.extend(
                     supply
                         .last()
@@ -162,10 +172,12 @@ pub(crate) async fn charts(
                     after.saturating_add(change.units)
                 });
             }
+
             days.entry(day).or_default().add(asset, &receipt);
             read += 1;
             events += receipt.events.len();
         }
+
         let last_ms = page.entries.last().map_or(0, |last| last.time_ms);
         filter.before = page.next.filter(|_| last_ms >= start);
         if filter.before.is_some() && (read >= MAX_TRANSACTIONS || events >= MAX_EVENTS) {
@@ -175,6 +187,7 @@ pub(crate) async fn charts(
             break;
         }
     }
+
     merge_vouchers(visit, program, start, &mut days).await?;
     let opening = oldest
         .or(visit.names.assets.get(&asset).map(|asset| asset.supply))
@@ -184,6 +197,7 @@ pub(crate) async fn charts(
         opening as f64 / scale,
     ));
     supply.reverse();
+
     let symbol = visit.names.symbol(asset);
     let chart = |key, unit: &str, shape, series| {
         let series = Vec::into_iter(series)
@@ -206,6 +220,7 @@ pub(crate) async fn charts(
         .into_iter()
         .map(|(day, active, back)| ((day, active as f64), (day, back as f64)))
         .unzip();
+
     let cut = cut.map(|ms| {
         Block::Notice(tr!(
             "The charts cover only the latest {} transactions, since {}.",

@@ -20,6 +20,8 @@ use crate::pages::history::DAY_MS;
 use crate::pages::path::ROWS;
 use crate::site::Visit;
 
+/// Returns a merchant's points program, after checking that the caller may see the merchant's
+/// account.
 fn program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
     visit.require(Audience::Account(*merchant))?;
     visit
@@ -55,6 +57,7 @@ pub(crate) async fn overview(
     if !(1..=366).contains(&days) {
         return Err(invalid("the charts cover 1 to 366 days"));
     }
+
     let market = Market::of(visit, &program).await?;
     let names = &visit.names;
     let supply = names.amount_cell(
@@ -70,6 +73,7 @@ pub(crate) async fn overview(
         ("deposit", market.balance()),
         ("coverage", market.coverage()),
     ];
+
     let actions = forms(
         visit,
         &merchant,
@@ -85,6 +89,7 @@ pub(crate) async fn overview(
             "take_from_deposit",
         ],
     );
+
     let others = visit.merchants().filter(|other| **other != merchant);
     let others = Vec::from_iter(others.map(|other| {
         [names
@@ -93,6 +98,7 @@ pub(crate) async fn overview(
     }));
     let others = (!others.is_empty())
         .then(|| Block::table(("other_merchants", ""), ["also_on_the_staff_of"], others));
+
     let [points, outstanding, members] = charts(visit, &program, days).await?;
     let path = format!("/merchants/{}", merchant.address());
     let spans = [("7_days", 7), ("30_days", 30), ("90_days", 90)]
@@ -150,6 +156,7 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
         ["address", "right", "daily_limit", "used_today"],
         rows,
     );
+
     let is_own = visit.viewer.accounts.first() == Some(&merchant);
     let actions = forms(
         visit,
@@ -210,8 +217,10 @@ pub(crate) async fn statements(
             [Block::text("The merchant has not paid its deposit yet.")],
         ));
     };
+
     open.lines
         .extend(visit.query(queries::Sales { merchant }).await?);
+
     let before = query
         .optional::<u32>("before")?
         .unwrap_or(u32::MAX)
@@ -224,6 +233,7 @@ pub(crate) async fn statements(
             from: first,
         })
         .await?;
+
     let rows = closed
         .iter()
         .filter(|statement| statement.period.number < before)
@@ -256,6 +266,7 @@ pub(crate) async fn statements(
             .into_iter()
             .collect(),
     );
+
     let points = movements(
         visit,
         &merchant,
@@ -298,6 +309,7 @@ pub(crate) async fn closed(
         visit.require(Audience::Governance)?;
         visit.query(queries::DisputedStatements {}).await?
     };
+
     let found = found
         .into_iter()
         .find(|found| (found.period.merchant, found.period.number) == (merchant, period));
@@ -319,6 +331,7 @@ pub(crate) async fn statement(
         queries::ClosedLiability { merchant, period },
     )
     .await;
+
     let address = merchant.address();
     let is_own = visit.viewer.may_see(Audience::Account(merchant));
     let mut facts = vec![
@@ -344,6 +357,7 @@ pub(crate) async fn statement(
             ("refund", cells::point(ruling.refund)),
         ]
     }));
+
     let mut links = vec![(
         "proof_file",
         format!("/merchants/{address}/statements/{period}/proof"),
@@ -360,6 +374,7 @@ pub(crate) async fn statement(
             format!("/do/{name}?merchant={address}&period={period}"),
         )
     }));
+
     Ok(Document::new(tr!(
         "Statement {} of {}",
         period,
@@ -396,6 +411,7 @@ async fn movements(
                 .map(|(item, units)| [Cell::text(word(item)), cells::point(units)]);
             points.into_iter().chain(values)
         });
+
     Block::table(
         ("movements", "No movements of points are shown."),
         ["points", "amount"],

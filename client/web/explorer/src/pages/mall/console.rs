@@ -32,6 +32,7 @@ pub(super) async fn overview(
             },
         )
     };
+
     let Some(Shop {
         is_open,
         stake,
@@ -48,12 +49,14 @@ pub(super) async fn overview(
             ],
         ));
     };
+
     let required = visit.site.chain.parameter(&STAKE).await?;
     let state = match is_open {
         true if stake < required => badge("stake too low", "warning"),
         true => badge("open", "stable"),
         false => badge("closed", "warning"),
     };
+
     let mut facts = vec![
         ("storefront", frame::shop(visit, &merchant)),
         (
@@ -78,6 +81,7 @@ pub(super) async fn overview(
             ),
         ));
     }
+
     let head = [
         Block::Figures(vec![
             ("state", state),
@@ -91,6 +95,7 @@ pub(super) async fn overview(
             &["open_shop", "withdraw_stake"]
         }),
     ];
+
     let open = list(
         visit,
         Query::Orders {
@@ -142,6 +147,7 @@ pub(super) async fn catalogue(
             at_ms: now_ms(),
         })
         .await?;
+
     let rows = all.iter().take(ROWS).flat_map(
         |Offer {
              product, variants, ..
@@ -185,6 +191,7 @@ pub(super) async fn catalogue(
             ),
         )
     });
+
     let blocks = [
         forms(
             visit,
@@ -209,6 +216,7 @@ fn bids(
             .wmall()
             .map_or_else(cells::none, |asset| visit.names.amount_cell(asset, units))
     };
+
     let rows = all.iter().flat_map(|auction| {
         let shown = auction
             .bids
@@ -240,6 +248,7 @@ fn bids(
             ]
         })
     });
+
     Block::table(
         names,
         ["target", "starts", "bidder", "bid", "price", "state"],
@@ -258,6 +267,7 @@ pub(super) async fn ads(
         .map_or(Target::Banner, Target::Keyword);
     let own: Vec<_> = visit.mall(Query::Bids(merchant)).await?;
     let all: Vec<_> = visit.mall(Query::Auctions(target)).await?;
+
     let about = Block::text(
         "Banners and keywords are auctioned one period ahead. Each winner pays the next-highest bid.",
     );

@@ -57,6 +57,7 @@ pub(super) fn shop_path(merchant: &AccountId) -> String {
 /// Starts a page of a shop's console, if the caller may see it.
 pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Result<Document> {
     visit.require(Audience::Account(*merchant))?;
+
     let tabs = [
         ("Shop", ""),
         ("Catalogue", "/catalogue"),
@@ -75,6 +76,7 @@ pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> R
         .into_iter()
         .chain(newer.into_iter().filter(|_| visit.has_protocol_4()))
         .map(|(label, path)| (label, format!("{}{path}", shop_path(merchant))));
+
     Ok(Document::new(tr!(
         "{0} of {1}",
         crate::language::word(title),
@@ -83,7 +85,7 @@ pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> R
     .tabs(tabs.collect()))
 }
 
-/// A merchant, linked to its products.
+/// Returns a cell with a merchant's name that links to its products.
 pub(super) fn shop(visit: &Visit<'_>, merchant: &AccountId) -> Cell {
     visit
         .names
@@ -132,6 +134,7 @@ pub(super) fn credit(rating: CreditRating) -> (&'static str, Cell) {
     ("credit_rating", Cell::new(text, json!(rating)))
 }
 
+/// Returns the cell of a stock location. An empty name means the main stock.
 pub(super) fn location(name: &str) -> Cell {
     Cell::new(
         if name.is_empty() {

@@ -15,6 +15,7 @@ use crate::names::grouped;
 use crate::pages::path::paged;
 use crate::site::Visit;
 
+/// Renders a result with `show`, preceded by a notice if older activity was left out.
 fn blocks<T>(found: Recent<T>, show: impl FnOnce(T) -> Result<Vec<Block>>) -> Result<Vec<Block>> {
     let notice = found.cut_ms.map(|at_ms| {
         Block::Notice(tr!(
@@ -46,6 +47,7 @@ async fn segments(
                 point(one.spent),
             ]
         });
+
         scores.retain(|one| ["", &format!("{:?}", one.segment)].contains(&query.text("segment")));
         let (shown, links) = paged(scores.iter(), path, query)?;
         let rows = shown.into_iter().map(|one| {
@@ -62,6 +64,7 @@ async fn segments(
                 point(one.spent),
             ]
         });
+
         Ok(vec![
             Block::text(
                 "Customers are grouped by how recently, how often and for how much they have ordered. Only closed orders count.",
@@ -113,6 +116,7 @@ async fn cohorts(of: Insights<'_>) -> Result<Vec<Block>> {
             "11",
             "12",
         ];
+
         Ok(vec![
             Block::text(
                 "The share of each month's new customers that ordered again that many months later.",
@@ -138,6 +142,7 @@ async fn forecast(visit: &Visit<'_>, of: Insights<'_>) -> Result<Vec<Block>> {
     let Some(program) = visit.names.programs.get(&of.merchant) else {
         return Ok(vec![Block::text("The merchant has no points.")]);
     };
+
     blocks(of.forecast().await?, |found| {
         let rows = found.days.iter().map(|day| {
             [
@@ -147,6 +152,7 @@ async fn forecast(visit: &Visit<'_>, of: Insights<'_>) -> Result<Vec<Block>> {
         });
         let [own, naive] = [found.error_percent, found.naive_error_percent]
             .map(|error| error.map_or_else(cells::none, percent));
+
         Ok(vec![
             Block::text("Each day is the mean of the same weekday in the last four weeks."),
             Block::table(
@@ -174,6 +180,7 @@ async fn alerts(
         .programs
         .get(&of.merchant)
         .map_or(0, |program| program.decimals);
+
     blocks(of.alerts().await?, |all| {
         let (shown, links) = paged(all.iter(), path, query)?;
         let rows = shown.into_iter().map(|alert| {
@@ -192,6 +199,7 @@ async fn alerts(
                 usual,
             ]
         });
+
         Ok(vec![
             Block::table(
                 ("alerts", "Nothing was unusual in the last seven days."),
@@ -209,11 +217,14 @@ pub(super) async fn page(
     query: &Params,
 ) -> Result<Document> {
     let page = console(visit, &merchant, "Insights")?;
-    // These pages can take many seconds, and must leave room for the others.
+
+    // These pages can take many seconds, so limit their concurrency to leave capacity for other
+    // pages.
     static PLACES: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(4);
     let _place = PLACES
         .try_acquire()
         .map_err(|_| unavailable("busy", "too many calls are in progress"))?;
+
     let path = format!("{}/insights", shop_path(&merchant));
     let of = Insights {
         chain: &visit.site.chain,
@@ -227,6 +238,7 @@ pub(super) async fn page(
         "alerts",
     ]
     .map(|view| (view, format!("{path}?view={view}")));
+
     let (title, blocks) = match query.text("view") {
         "cohorts" => ("Cohorts", cohorts(of).await?),
         "order_funnel" => ("Order funnel", funnel(of).await?),

@@ -36,6 +36,7 @@ pub(super) async fn list(
         orders = orders.after(after);
     }
     let all: Vec<Order> = visit.mall(orders).await?;
+
     let rows = all.iter().map(|order| {
         let times = [order.entered_ms(OrderState::Placed), order.deadline_ms];
         let [placed, deadline] = times.map(|at| at.map_or_else(cells::none, cells::time));
@@ -48,6 +49,7 @@ pub(super) async fn list(
             deadline,
         ]
     });
+
     let more = all
         .get(PAGE_SIZE - 1)
         .map(|last| ("more", query.url(path, &[("after", &last.id.to_string())])));
@@ -64,6 +66,7 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
         .accounts
         .first()
         .ok_or_else(|| denied("this page is not public", "Sign in to see your orders."))?;
+
     let orders = list(
         visit,
         Query::Purchases {
@@ -75,6 +78,7 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
     )
     .await?;
     let page = start(visit, "Your orders").live().section("", orders);
+
     if !visit.has_protocol_4() {
         return Ok(page);
     }
@@ -130,11 +134,14 @@ pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
             .is_auditor
             .then_some(Query::Order { id, party: None }),
     ];
+
     for query in Vec::from_iter(parties.chain(offices.into_iter().flatten())) {
         if let Some(order) = visit.mall(query).await? {
             return Ok(order);
         }
     }
+
+    // Only auditors learn that an order does not exist. Other callers are denied either way.
     visit.require(Audience::Auditors)?;
     Err(not_found("there is no such order").hint("Check its number."))
 }
@@ -160,6 +167,7 @@ pub(crate) async fn products(
             has_image.then(|| format!("/mall/products/{}/images/0", line.product)),
         ))
     };
+
     stream::iter(lines.to_vec())
         .map(describe)
         .buffered(16)
@@ -204,6 +212,7 @@ fn steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
             },
         ),
     ];
+
     let party = match &visit.viewer.accounts {
         accounts if accounts.first() == Some(&order.buyer) => Party::Buyer,
         accounts if accounts.contains(&order.merchant) => Party::Merchant,
@@ -238,6 +247,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         lines,
         charges,
     } = find(visit, id).await?;
+
     let figures = vec![
         ("state", state(order.state)),
         ("total", point(order.total)),
@@ -272,6 +282,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
             )
         }));
     }
+
     let address = order
         .delivery
         .as_ref()
@@ -285,6 +296,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         visit.forms(&steps(visit, &order), &format!("?order={id}")),
         Block::Links(address.into_iter().chain(thread).collect()),
     ];
+
     let rows = lines
         .iter()
         .zip(products(visit, &lines).await?)
@@ -320,6 +332,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ],
         rows,
     );
+
     let history = order.history.iter().map(|change| {
         [
             cells::time(change.at_ms),
@@ -328,6 +341,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ]
     });
     let history = Block::table(("history", ""), ["time", "state", "note"], history);
+
     let page = start(visit, tr!("Order {}", id))
         .section("", head)
         .section("Goods", [lines])

@@ -20,6 +20,7 @@ const LEVELS: [(Detail, &str); 3] = [
     (Detail::Product, "product"),
 ];
 
+/// Lists a provider's reports, followed by the rows of the report that the query selects, if any.
 async fn reports(
     visit: &Visit<'_>,
     provider: AccountId,
@@ -33,6 +34,7 @@ async fn reports(
             at_ms: now_ms(),
         })
         .await?;
+
     let rows = all.iter().map(|one| {
         let [market, category, product] = LEVELS.map(|(detail, name)| {
             let which = format!(
@@ -65,12 +67,14 @@ async fn reports(
         ["starts", "until", "total", "by_category", "by_product"],
         rows,
     );
+
     let Some((detail, _)) = LEVELS
         .into_iter()
         .find(|(_, name)| *name == query.text("detail"))
     else {
         return Ok(vec![list]);
     };
+
     let rows: Option<Vec<ReportRow>> = visit
         .mall(Query::ProviderReport {
             provider,
@@ -85,6 +89,7 @@ async fn reports(
             "Buy it in the wallet.",
         )
     })?;
+
     let (rows, links) = paged(rows.into_iter(), "/providers", query)?;
     let name = |name: Option<String>, level| {
         words(name.unwrap_or(if detail < level {
@@ -101,6 +106,7 @@ async fn reports(
             point(row.sales),
         ]
     });
+
     Ok(vec![
         list,
         Block::table(
@@ -119,6 +125,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             "Sign in with a key that may see it.",
         )
     })?;
+
     let all: Vec<DataProvider> = visit.mall(Query::Providers).await?;
     let sharing: Option<AccountId> = visit.mall(Query::Sharing(member)).await?;
     let rows = all.iter().map(
@@ -137,6 +144,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             ]
         },
     );
+
     let own = visit
         .viewer
         .accounts
@@ -153,6 +161,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             .filter(|(is_shown, _)| *is_shown)
             .map(|(_, name)| name),
     );
+
     let page = start(visit, "Data providers").section("", [
         Block::text("A provider's report sums the sales of the shops that have opted in. Figures are rounded, and groups of fewer than 20 buyers are left out."),
         Block::table(("providers", "Nothing is listed here."), ["data_provider", "total", "by_category", "by_product"], rows),

@@ -21,6 +21,7 @@ async fn read(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<
     if days.is_empty() {
         return Err(invalid("the first day is after the last one"));
     }
+
     Ok(SalesReport::read(
         &visit.site.chain,
         merchant,
@@ -57,6 +58,7 @@ pub(super) async fn sales(
         proceeds,
         rows,
     } = read(visit, merchant, query).await?;
+
     let amounts = [
         ("sales", sales),
         ("refunds", refunds),
@@ -67,6 +69,7 @@ pub(super) async fn sales(
     let figures = [("orders", count(orders))]
         .into_iter()
         .chain(amounts.map(|(key, units)| (key, point(units))));
+
     let fields = [
         Field::new("date", "from", "First day").optional(),
         Field::new("date", "to", "Last day").optional(),
@@ -80,6 +83,7 @@ pub(super) async fn sales(
             ],
         ),
     ];
+
     let (rows, links) = paged(rows.into_iter(), &path, query)?;
     let rows = rows.into_iter().map(|row| {
         [
@@ -103,6 +107,7 @@ pub(super) async fn sales(
         ],
         rows,
     );
+
     let about = Block::text(
         "An order counts on the day on which it closes. Without days, this shows the last 30.",
     );
@@ -135,6 +140,7 @@ pub(super) async fn market(
             at_ms: now_ms(),
         })
         .await?;
+
     let rows = all.iter().map(
         |Report {
              from_ms,
@@ -161,6 +167,7 @@ pub(super) async fn market(
             ]
         },
     );
+
     let about = Block::text(
         "A report sums the sales of all shops by category. It shows only categories with at least 20 buyers.",
     );
@@ -175,6 +182,7 @@ pub(super) async fn market(
             ),
         ],
     );
+
     let Some(until_ms) = query.optional("report")? else {
         return Ok(page);
     };
@@ -185,6 +193,7 @@ pub(super) async fn market(
             "Buy it in the wallet.",
         )
     })?;
+
     let rows = groups.into_iter().map(|group| {
         [
             words(group.category),

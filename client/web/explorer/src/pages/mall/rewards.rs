@@ -28,6 +28,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     if let Some(account) = query.optional("account")?.or(own) {
         visit.require(Audience::Account(account))?;
         let found: Contributor = visit.query(queries::Contributor { account }).await?;
+
         let invitation = match visit.site.service.get() {
             Some(service) => cells::id(service.invitation(&account)),
             None if visit.can_sign => cells::id(account.address()),
@@ -39,6 +40,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         let referrer = found
             .referrer
             .map(|referrer| ("referrer", visit.names.account_cell(&referrer)));
+
         let forms = [
             (found.claimable > 0, "claim_wmall"),
             (found.referrer.is_none(), "accept_invitation"),
@@ -49,6 +51,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 .filter(|(is_open, _)| *is_open && own == Some(account))
                 .map(|(_, name)| name),
         );
+
         let rows = found.statements.iter().flat_map(|statement| {
             statement.lines.iter().map(|line| {
                 [
@@ -59,6 +62,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 ]
             })
         });
+
         page = page
             .section(
                 "",
@@ -85,6 +89,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
                 )],
             );
     }
+
     let found: GrowthOverview = visit
         .query(queries::GrowthOverview { at_ms: now_ms() })
         .await?;
@@ -100,6 +105,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
             wmall(fund.available()),
         ]
     });
+
     let is_member =
         own.is_some_and(|own| visit.names.members.contains_key(&own)) || visit.viewer.governs;
     Ok(page.section("Campaign", [

@@ -32,6 +32,7 @@ pub(super) fn methods(policy: &Policy) -> Block {
             location(&one.location),
         ]
     });
+
     Block::table(
         ("methods", "Delivery is free."),
         [
@@ -45,10 +46,12 @@ pub(super) fn methods(policy: &Policy) -> Block {
     )
 }
 
+/// Returns the fact that says whom a shop sells to: anyone, or only verified buyers.
 pub(super) async fn buyers(visit: &Visit<'_>, policy: &Policy) -> Result<(&'static str, Cell)> {
     let Some(wanted) = &policy.verification else {
         return Ok(("sells_to", words(tr!("Anyone"))));
     };
+
     let terms = visit.site.chain.purpose(&wanted.purpose).await?.terms;
     Ok((
         "sells_to",
@@ -84,6 +87,7 @@ pub(super) async fn policy(
             after: query.optional("after")?,
         })
         .await?;
+
     let rows = coupons
         .iter()
         .take(ROWS)
@@ -116,6 +120,7 @@ pub(super) async fn policy(
         "maximum_uses",
         "uses_per_buyer",
     ];
+
     let facts = vec![
         buyers(visit, &policy).await?,
         (
@@ -174,6 +179,7 @@ pub(super) async fn inventory(
 ) -> Result<Document> {
     let page = console(visit, &merchant, "Inventory")?;
     let only: Option<String> = query.optional("sku")?;
+
     let first: Vec<Offer> = visit
         .mall(Query::Catalogue {
             merchant,
@@ -201,6 +207,7 @@ pub(super) async fn inventory(
             count(one.stock.sold),
         ]
     });
+
     let records: Vec<StockRecord> = visit
         .mall(Query::StockRecords {
             merchant,
@@ -243,6 +250,7 @@ pub(super) async fn inventory(
         "account",
         "reference",
     ];
+
     let sku =
         Field::new("text", "sku", "SKU").hint("Without one, this shows the first 25 variants.");
     Ok(page
@@ -295,6 +303,7 @@ pub(super) async fn customers(
                 .await?
         }
     };
+
     let rows = all.iter().take(ROWS).map(|one| {
         let buyer = one.account.address();
         let link = |text, href| {
@@ -331,6 +340,7 @@ pub(super) async fn customers(
             ),
         ]
     });
+
     let columns = [
         "buyer",
         "orders",

@@ -20,7 +20,8 @@ use crate::language::{tr, verbatim};
 use crate::names::point;
 use crate::site::Visit;
 
-/// A page is shown without its description if the store takes longer.
+/// The timeout for reading a description or an image from the store. After it, the page is shown
+/// without that file.
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the parameter that credits a referrer, to pass it on to the next page.
@@ -45,6 +46,7 @@ pub(crate) fn cards(
             &product.details.name,
             json!({ "id": product.id, "name": product.details.name }),
         );
+
         let mut facts = vec![(
             "product",
             name.class("words").link(referral(query).url(&path, &[])),
@@ -68,12 +70,14 @@ pub(crate) fn cards(
         }));
         let is_available = *is_for_sale && variants.iter().any(|variant| variant.available > 0);
         facts.extend((!is_available).then(|| ("availability", badge("sold out", "danger"))));
+
         let has_image = visit.site.store.is_some() && !product.details.images.is_empty();
         Card {
             image: has_image.then(|| format!("{path}/images/0")),
             facts,
         }
     };
+
     Block::Cards {
         key: names.0,
         empty: names.1,
@@ -97,6 +101,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let title = search.merchant.map_or("Mall".into(), |merchant| {
         verbatim(&visit.names.who(&merchant))
     });
+
     let Results { offers, next } = visit.mall(Query::Search(search)).await?;
     let categories: Vec<Category> = visit.mall(Query::Categories).await?;
     let banners: Vec<Offer> = if is_front {
@@ -104,6 +109,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     } else {
         Vec::new()
     };
+
     let options = categories
         .iter()
         .map(|Category { name, products }| (name.clone(), format!("{name} ({products})")));
@@ -118,6 +124,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         Field::new("hidden", "ref", ""),
     ];
     let more = next.map(|from| ("more", query.url("/mall", &[("from", &from.to_string())])));
+
     let mut page =
         start(visit, title).section("", [query.filter("/mall", fields, "Find products")]);
     if !banners.is_empty() {
@@ -191,6 +198,7 @@ async fn description(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
         .collect()
 }
 
+/// Returns the cart and wish list forms, or directs a caller that cannot sign to a wallet.
 fn buying(
     visit: &Visit<'_>,
     Offer {
@@ -213,6 +221,7 @@ fn buying(
             "To buy this product, open the same page in your wallet: wmall wallet open.",
         )];
     }
+
     let hidden = |name, value: &str| Field::new("hidden", name, "").value(value);
     let id = hidden("product", &product.id.to_string());
     let label = |one: &OfferedVariant| {
@@ -226,6 +235,7 @@ fn buying(
             point(one.price)
         )
     };
+
     let available = Vec::from_iter(
         variants
             .iter()
@@ -245,6 +255,7 @@ fn buying(
             Block::Form(Form::post("/cart/add", fields, "Add to cart"))
         }
     };
+
     vec![
         add,
         Block::Form(Form::post("/cart/wish", [id], "Add to wish list")),
@@ -255,6 +266,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
     let offer = offer(visit, id).await?;
     let product = &offer.product;
     let details = &offer.product.details;
+
     let path = format!("/mall/products/{id}");
     let category = Params::default().url("/mall", &[("category", &details.category)]);
     let mut facts = vec![
@@ -266,6 +278,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
             Cell::new(tr!("{} days", details.return_days), details.return_days),
         ),
     ];
+
     if let Some(Shop { terms, ratings, .. }) = visit.mall(Query::Shop(product.merchant)).await? {
         facts.push(("shop_rating", rating(ratings)));
         facts.extend((terms.earn > 0).then(|| {
@@ -290,6 +303,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
             )
         }));
     }
+
     let images = (0..details.images.len())
         .filter(|_| visit.site.store.is_some())
         .map(|index| format!("{path}/images/{index}"));
@@ -305,6 +319,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
         (!details.attributes.is_empty())
             .then(|| Block::table(("attributes", ""), ["attribute", "value"], attributes)),
     );
+
     let pricing = visit
         .site
         .chain
@@ -346,6 +361,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
         ],
         variants,
     );
+
     let mut page = start(visit, verbatim(&details.name))
         .half("", about)
         .half("Buy", buying(visit, &offer, query))
@@ -356,6 +372,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
     if visit.has_protocol_4() {
         page = page.section("Shop", shop_terms(visit, product.merchant).await?);
     }
+
     let ids = visit.site.bought_together(product).await;
     let mut others =
         futures_util::future::try_join_all(ids.into_iter().map(|id| self::offer(visit, id)))

@@ -42,11 +42,13 @@ pub(super) async fn send(form: &mut Dialog<'_>) -> Step {
         .owned(form.visit.names.assets.keys().copied().collect())
         .await?;
     let [asset, amount, memo, reference] = form.ask("Send", "", payment(assets))?;
+
     let info = match asset.text().parse() {
         Ok(id) => form.chain.asset(AssetId(id)).await,
         Err(_) => form.chain.asset_by_symbol(asset.text()).await,
     };
     let info = info.map_err(mistyped)?;
+
     let to = recipient.get()?;
     if !recipient.text().to_lowercase().starts_with("wmall1") {
         return Err(invalid(
@@ -54,6 +56,7 @@ pub(super) async fn send(form: &mut Dialog<'_>) -> Step {
         )
         .into());
     }
+
     let units = amount.units(info.asset.decimals)?;
     let note = payments::Note {
         memo: memo.text().into(),
@@ -80,6 +83,7 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> Step {
         )
     });
     form.form.button = "Continue";
+
     // A merchant's staff ask on its behalf, unless they choose their own account.
     let own = form.key.account();
     let mut payees = Vec::from_iter(form.visit.merchants().copied());
@@ -92,6 +96,7 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> Step {
     });
     let payee = form.field(Field::select("merchant", "Pay to", options));
     let inputs = form.ask("Request a payment", "", payment(form.assets(assets)))?;
+
     let values = Params(
         inputs
             .map(|input| (input.name.into(), input.text().into()))
@@ -141,6 +146,7 @@ pub(super) async fn admit_member(form: &mut Dialog<'_>) -> Step {
     ];
     let [account, name, role, deposit] =
         form.ask("Admit a member", about_decision(form).await?, fields)?;
+
     let deposit = deposit.filled().map_or(Ok(0), Input::point)?;
     let roles = vec![role.choice()?];
     Ok(Intent::Decide(
@@ -166,6 +172,7 @@ pub(super) async fn set_status(form: &mut Dialog<'_>) -> Step {
     ];
     let [account, status] =
         form.ask("Set a member's status", about_decision(form).await?, fields)?;
+
     Ok(Intent::Decide(
         members::Act::SetStatus {
             account: account.get()?,
@@ -183,6 +190,7 @@ pub(super) async fn set_parameter(form: &mut Dialog<'_>) -> Step {
     let value = number("value", "Value").hint("It applies from the next epoch.");
     let fields = [Field::select("name", "Parameter", all), value];
     let [name, value] = form.ask("Set a parameter", about_decision(form).await?, fields)?;
+
     Ok(Intent::Decide(
         council::Act::ModuleParameters(vec![(name.get()?, value.get()?)]).body(),
     ))
@@ -206,6 +214,7 @@ pub(super) async fn name_guardians(form: &mut Dialog<'_>) -> Step {
         number("days", "Delay in days").value(7),
     ];
     let [accounts, threshold, days] = form.ask("Name guardians", about, fields)?;
+
     let accounts = accounts
         .get::<String>()?
         .split_whitespace()
@@ -229,6 +238,7 @@ pub(super) async fn recover_account(form: &mut Dialog<'_>) -> Step {
             address("key", "New public key").hint("It starts with wmallpk1."),
         ],
     )?;
+
     let key = wmall_chain_api::parse_public_key(&key.get::<String>()?).map_err(invalid)?;
     Ok(Intent::Act(
         recovery::Act::Recover {
@@ -258,6 +268,7 @@ pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> Step {
         "A payment takes about 1 unit, and an order about 8.",
         fields,
     )?;
+
     Ok(Intent::Act(
         members::Act::Sponsor {
             account: account.get()?,

@@ -41,6 +41,7 @@ async fn place(
         number("days", "Valid for days").value(1),
     ];
     let [asset, amount, price, days] = form.ask(title, about, fields)?;
+
     let info = form.chain.asset_by_symbol(asset.text()).await?;
     let units = amount.units(info.asset.decimals)?;
     let terms = Terms {
@@ -100,6 +101,7 @@ pub(super) async fn cancel_order(form: &mut Dialog<'_>) -> Step {
         "What has not traded returns to you.",
         [number("order", "Order")],
     )?;
+
     Ok(Intent::Act(
         market::Act::Cancel {
             order: order.get()?,
@@ -119,6 +121,7 @@ pub(super) async fn trade_with_treasury(form: &mut Dialog<'_>) -> Step {
         "",
         [side, number("amount", "Amount in WMALL")],
     )?;
+
     let trade = Trade::Treasury(side.choice()?);
     let units = amount.units(WMALL_DECIMALS)?;
     Ok(Intent::Act(trade.body(
@@ -136,6 +139,7 @@ pub(super) async fn lock_wmall(form: &mut Dialog<'_>) -> Step {
         about,
         [number("amount", "Total to keep locked")],
     )?;
+
     Ok(Intent::Act(
         gov::Act::Lock {
             units: amount.units(WMALL_DECIMALS)?,
@@ -156,11 +160,13 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> Step {
         .filter(|one| !one.is_retiring)
         .map(|one| (one.member.address(), form.visit.names.who(&one.member)));
     let options = Vec::from_iter([(String::new(), "None".into())].into_iter().chain(all));
+
     let field = |name| form.field(Field::select(name, "Candidate", options.clone()).optional());
     let choices = Vec::from_iter(CHOICES.into_iter().take(options.len() - 1).map(field));
     let about =
         "Each candidate that you choose gets your whole weight. This replaces your earlier ballot.";
     let [] = form.ask("Vote in the election", about, [])?;
+
     let chosen: BTreeSet<_> = choices
         .into_iter()
         .filter_map(Input::filled)
@@ -169,6 +175,7 @@ pub(super) async fn elect(form: &mut Dialog<'_>) -> Step {
     if chosen.is_empty() {
         return Err(invalid("choose at least one candidate").into());
     }
+
     Ok(Intent::Act(
         gov::Act::Elect {
             candidates: Vec::from_iter(chosen),
@@ -207,6 +214,7 @@ pub(super) async fn propose(form: &mut Dialog<'_>) -> Step {
         "The deposit returns to you if enough members vote.",
         fields,
     )?;
+
     let decisions = match decode::<Transaction>(&decision.file()) {
         Ok(decision) => vec![decision.unsigned.body],
         Err(_) if decision.file().is_empty() => Vec::new(),
@@ -227,6 +235,7 @@ pub(super) async fn vote(form: &mut Dialog<'_>) -> Step {
         "This replaces your earlier vote.",
         [number("proposal", "Proposal"), choice],
     )?;
+
     Ok(Intent::Act(
         gov::Act::Vote {
             proposal: proposal.get()?,
@@ -244,6 +253,7 @@ pub(super) async fn cast_ballot(form: &mut Dialog<'_>) -> Step {
         "This replaces your earlier vote.",
         [number("proposal", "Proposal"), ballot],
     )?;
+
     Ok(Intent::Act(
         gov::Act::Cast {
             proposal: proposal.get()?,

@@ -46,6 +46,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> Step {
         "The contract can take only the amount that you enter.",
         fields,
     )?;
+
     let mut funds = None;
     if let Some(amount) = amount.filled() {
         let info = form.chain.asset_by_symbol(asset.text()).await?;
@@ -54,6 +55,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> Step {
             units: amount.units(info.asset.decimals)?,
         });
     }
+
     let arguments = arguments
         .text()
         .lines()
@@ -67,6 +69,7 @@ pub(super) async fn call_contract(form: &mut Dialog<'_>) -> Step {
         arguments,
         funds,
     };
+
     form.facts
         .push(("owner", form.visit.account(&contract.owner)));
     Ok(Intent::Act(
@@ -87,6 +90,7 @@ pub(super) async fn send_to_evm(form: &mut Dialog<'_>) -> Step {
         about,
         [evm_address(), number("amount", "Amount in WMALL")],
     )?;
+
     Ok(Intent::Act(
         evm::Act::Send {
             to: to.get()?,
@@ -114,11 +118,13 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
     let about =
         "The gateway pays at its vault's fixed price. If it declines, the POINT returns to you.";
     let [gateway, to, amount] = form.ask("Withdraw stablecoin", about, fields)?;
+
     let units = amount.point()?;
     form.facts.push((
         "withdrawal_fee",
         cells::point(form.chain.withdrawal_fee(units).await?),
     ));
+
     let account = gateway.get()?;
     let quote = all
         .vaults
@@ -133,6 +139,7 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
         ))
         .into());
     }
+
     let to = to.get()?;
     form.facts.extend([
         ("to", cells::id(to)),
@@ -142,6 +149,7 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
             cells::words(names::grouped(quote.price, quote.decimals)),
         ),
     ]);
+
     let reference = withdrawal_reference(to, &form.reference());
     Ok(Intent::Act(
         reserve::Act::Withdraw {

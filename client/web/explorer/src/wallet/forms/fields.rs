@@ -85,7 +85,7 @@ impl Dialog<'_> {
         all.into_iter().map(option).collect()
     }
 
-    /// Returns the wallet's balances of these assets, with the zeros last.
+    /// Returns the wallet's balances of these assets, with zero balances last.
     pub(super) async fn balances(&self, all: Vec<AssetId>) -> Result<Vec<(AssetId, u64)>> {
         let holdings = self
             .visit
@@ -93,6 +93,7 @@ impl Dialog<'_> {
             .account(self.key.account().into(), None)
             .await?
             .holdings;
+
         let balance = |asset: AssetId| {
             holdings
                 .iter()

@@ -37,6 +37,7 @@ pub(super) async fn start_campaign(form: &mut Dialog<'_>) -> Step {
     ];
     let [community, marketing, price, rate, half_life] =
         form.ask("Start campaign", "It replaces the last campaign.", fields)?;
+
     let campaign = Campaign {
         community: community.units(WMALL_DECIMALS)?,
         marketing: marketing.units(WMALL_DECIMALS)?,
@@ -61,6 +62,7 @@ pub(super) async fn fund_rewards(form: &mut Dialog<'_>) -> Step {
         "Only the beneficiary of the allocation can do this.",
         [pool, amount],
     )?;
+
     let pool = pool.choice()?;
     let units = amount
         .filled()
@@ -100,6 +102,7 @@ pub(super) async fn admit_data_provider(form: &mut Dialog<'_>) -> Step {
         change,
     ];
     let [account, is_admitted] = form.ask("Admit data provider", "", fields)?;
+
     Ok(Intent::Decide(
         members::Act::SetDataProvider {
             account: account.get()?,

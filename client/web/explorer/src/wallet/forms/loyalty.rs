@@ -21,7 +21,8 @@ use crate::wallet::actions::{Plan, Review};
 use crate::wallet::dialog::{Dialog, Input, Intent, Step};
 use crate::wallet::mall::import::findings;
 
-/// Returns the merchant that the URL names, or else the caller's first.
+/// Returns the merchant that the URL names, or else the first merchant that the caller is or works
+/// for. Fails if the caller may not see that merchant's account.
 fn merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
     let first = form
         .visit
@@ -33,6 +34,7 @@ fn merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
         .field(Field::new("hidden", "merchant", "").value(first.address()))
         .optional()?;
     let merchant = merchant.or(form.visit.merchants().next().copied());
+
     form.visit
         .require(merchant.map_or(Audience::Auditors, Audience::Account))?;
     Ok(merchant.unwrap_or(first))
@@ -54,6 +56,8 @@ fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
     }
 }
 
+/// Returns the member secret that matches the program's fingerprint: the configured secret, or the
+/// secret derived from the wallet's key.
 fn secret_of(form: &Dialog<'_>, program: &Program) -> Result<MemberSecret> {
     let mut known = form
         .member_secret
@@ -98,6 +102,7 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
     ];
     let about = "Trade points at their merchants' rates. The result may be up to 0.5% worse than the quote.";
     let [from, to, amount] = form.ask("Convert", about, fields)?;
+
     let point = form.chain.table_entry(&POINT, &()).await?;
     let mut sides = [None, None];
     for (side, symbol) in sides.iter_mut().zip([from, to]) {
@@ -112,6 +117,7 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
             *side = Some(form.program(symbol).await?);
         }
     }
+
     let (trade, counted) = match sides {
         [Some(from), None] => (Trade::Sell(from.merchant), from),
         [None, Some(to)] => (Trade::Buy(to.merchant), to),
@@ -125,6 +131,7 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
         _ => return Err(invalid("choose two different assets").into()),
     };
     let units = amount.units(counted.decimals)?;
+
     let quote = form.chain.price(trade, units).await.map_err(mistyped)?;
     let in_points = sides[0]
         .and(sides[1])
@@ -133,6 +140,7 @@ pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
         "current_quote",
         in_points.unwrap_or_else(|| cells::point(quote)),
     ));
+
     Ok(Intent::Act(trade.body(
         units,
         trade.limit(quote, DEFAULT_SLIPPAGE_BPS),
@@ -145,6 +153,7 @@ pub(super) async fn redeem(form: &mut Dialog<'_>) -> Step {
     let fields = [asset, number("amount", "Amount"), reference()];
     let [asset, amount, reference] =
         form.ask("Redeem", "Spend points on goods at their merchant.", fields)?;
+
     let Program {
         merchant, decimals, ..
     } = form.program(asset).await?;
@@ -170,6 +179,7 @@ pub(super) async fn withdraw(form: &mut Dialog<'_>) -> Step {
     ];
     let about = "Ask a gateway to pay out POINT as money. If it does not pay in time, the POINT returns to you.";
     let [gateway, amount, reference] = form.ask("Withdraw", about, fields)?;
+
     let units = amount.point()?;
     let reference = reference.or_new_reference();
     form.facts.push((
@@ -195,6 +205,7 @@ pub(super) async fn link_membership(form: &mut Dialog<'_>) -> Step {
         form.assets(form.points()),
     )];
     let [asset] = form.ask("Link a membership", about, fields)?;
+
     Ok(Intent::Act(
         points::Act::AcceptLink {
             merchant: form.program(asset).await?.merchant,
@@ -212,12 +223,15 @@ pub(super) async fn award(form: &mut Dialog<'_>) -> Step {
         receipt("Receipt number"),
     ];
     let [customer, amount, reference] = form.ask("Award points", "", fields)?;
-    // A long text is an address too, whose first letters may have been lost.
+
+    // Treat any long text as an address too, since it may be an address that lost its first
+    // letters.
     let customer =
         match customer.text().to_lowercase().starts_with("wmall") || customer.text().len() >= 50 {
             true => Customer::Account(customer.get()?),
             false => Customer::Member(member(form, &program, customer)?),
         };
+
     record(
         program.merchant,
         reference,
@@ -242,6 +256,7 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
     ];
     let [sale, amount, reference] =
         form.ask("Refund a sale", "Take back the points of a sale.", fields)?;
+
     let units = amount
         .filled()
         .map(|amount| amount.units(decimals))
@@ -261,6 +276,7 @@ pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
             )
         }));
     }
+
     record(merchant, reference, Change::Reverse { sale, units })
 }
 
@@ -272,6 +288,7 @@ pub(super) async fn offer_link(form: &mut Dialog<'_>) -> Step {
         address("account", "Customer's address"),
     ];
     let [customer, account] = form.ask("Offer a link", about, fields)?;
+
     let member = member(form, &program, customer)?;
     Ok(Intent::Act(
         points::Act::OfferLink {
@@ -314,6 +331,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
     ];
     let [export, per, columns, profile, lines, format @ ..] =
         form.ask("Upload a till export", about, fields)?;
+
     let secret = secret_of(form, &program)?;
     let export = std::io::Cursor::new(export.file());
     let mut options = ExportOptions::default();
@@ -324,11 +342,13 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
     options.profile = Profile::built_in(profile.text())
         .and_then(|text| text.parse().ok())
         .unwrap_or_default();
+
     let read = wmall_tasks::blocking(move || Export::inspect(export, &options, per));
     let export = read
         .await
         .map_err(|why| unavailable("internal", why))?
         .map_err(invalid_file)?;
+
     let totals = export.totals;
     let fees = form.chain.parameters().await?.fees;
     let fee = match [fees.base, fees.per_byte, fees.per_leaf] {
@@ -350,6 +370,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
             )
         }
     };
+
     let mut facts = vec![
         ("rows", count(totals.rows)),
         ("members", count(totals.members)),
@@ -361,6 +382,7 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
         ("fee", Cell::text(crate::language::word(&fee))),
     ];
     facts.extend(findings(&export.findings, &export.ignored_columns)?);
+
     let summary = tr!(
         "Record {} sales and {} refunds of {}",
         totals.awards,
@@ -385,6 +407,7 @@ pub(super) async fn set_rate(form: &mut Dialog<'_>) -> Step {
         "A change takes effect after a delay.",
         fields,
     )?;
+
     let price = price.units(exchange::PRICE_DECIMALS)?;
     form.facts.push(("valid_for_days", count(days.get()?)));
     Ok(Intent::Act(
@@ -405,6 +428,7 @@ pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> Step {
         about,
         [number("amount", "Amount in POINT")],
     )?;
+
     let units = amount.point()?;
     Ok(Intent::Act(
         settlement::Act::Deposit {
@@ -425,6 +449,7 @@ pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> Step {
         about,
         [number("amount", "Amount in POINT")],
     )?;
+
     let units = amount.point()?;
     Ok(Intent::Act(
         settlement::Act::Withdraw {
@@ -451,6 +476,7 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
     ];
     let about = "All staff can see the merchant's whole account.";
     let [account, right, limit] = form.ask("Add or change staff", about, fields)?;
+
     let right = right.choice()?;
     let (daily_limit, shown) = if right == Right::Till {
         let program = form
@@ -464,6 +490,7 @@ pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
         (limit.point()?, point(limit.point()?))
     };
     form.facts.push(("daily_limit", Cell::text(shown)));
+
     Ok(Intent::Act(
         members::Act::Delegate {
             account: account.get()?,
@@ -493,6 +520,7 @@ pub(super) async fn dispute(form: &mut Dialog<'_>) -> Step {
         "An arbiter can refund the statement's fee.",
         fields,
     )?;
+
     Ok(Intent::Act(
         settlement::Act::Dispute {
             merchant,
@@ -513,6 +541,7 @@ pub(super) async fn rule(form: &mut Dialog<'_>) -> Step {
         text("reason", "Reason"),
     ];
     let [period, refund, reason] = form.ask("Rule on a dispute", about, fields)?;
+
     let period = period.get()?;
     let refund = refund.point()?;
     Ok(Intent::Act(
@@ -538,6 +567,7 @@ pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> Step {
         about_decision(form).await?,
         fields,
     )?;
+
     let merchant = form.program(asset).await?.merchant;
     let ceiling = ceiling.point()?;
     Ok(Intent::Decide(
@@ -558,6 +588,7 @@ pub(super) async fn keep_awards_pending(form: &mut Dialog<'_>) -> Step {
         about,
         [number("days", "Days").value(14)],
     )?;
+
     Ok(Intent::Act(
         points::Act::SetPending {
             seconds: days.get::<u32>()?.saturating_mul(86_400),

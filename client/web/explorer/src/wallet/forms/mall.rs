@@ -25,6 +25,7 @@ use crate::wallet::mall::cart;
 use crate::wallet::mall::checkout::Checkout;
 use crate::wallet::mall::import::{Import, as_file};
 
+/// The value of the payment option "All my points".
 const ALL_POINTS: &str = "*";
 const PUBLIC: &str = "Validators and auditors can read it, and it cannot be deleted.";
 
@@ -47,7 +48,7 @@ pub(super) fn units(text: &str) -> Result<Vec<Units>> {
 
 fn goods(text: &str) -> Result<Vec<Units>> {
     let all = Vec::from_iter(units(text)?.into_iter().filter(|units| units.quantity > 0));
-    // The ledger takes an empty list for everything.
+    // The ledger would treat an empty list as a return of everything.
     if all.is_empty() {
         Err(invalid("name at least one unit to return"))
     } else {
@@ -71,6 +72,7 @@ async fn update(form: &mut Dialog<'_>, details: &OrderDetails, step: mall::Step)
         .extend((returning > 0).then(|| ("pending_return", cells::point(returning))));
     form.facts
         .extend((!step.note().is_empty()).then(|| ("note", cells::words(step.note()))));
+
     Ok(Intent::Act(
         Act::Update {
             order: order.id,
@@ -85,6 +87,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     let shop = form.chain.shop(&merchant).await?;
     let names = &form.visit.names;
     let mut choices = wmall_client::Checkout::default();
+
     let methods = form.chain.shop_policy(&merchant).await?.methods;
     if !methods.is_empty() {
         let options = methods
@@ -95,12 +98,14 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
             .text()
             .into();
     }
+
     if form.visit.has_protocol_4() {
         choices.choices.coupon = form
             .field(text("coupon", "Coupon").optional())
             .text()
             .into();
     }
+
     let address = Field::new("textarea", "address", "Delivery address")
         .optional()
         .hint("It is encrypted to the shop, and never reaches the ledger.");
@@ -109,6 +114,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     } else {
         form.field(address).text()
     };
+
     let mut owned = form.balances(form.points()).await?;
     owned.retain(|(_, units)| *units > 0);
     let all = (owned.len() > 1).then(|| {
@@ -130,6 +136,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
         .into_iter()
         .chain(all)
         .chain(owned.iter().copied().map(option));
+
     let about =
         "The payment is held until the order closes, and returns to you if the shop does not ship.";
     let [pay_with] = form.ask(
@@ -144,9 +151,11 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     if lines.is_empty() {
         return Err(invalid("your cart has nothing of this shop").into());
     }
+
     choices.lines = cart::units(&lines);
     choices.reference = cart::reference(&lines);
     choices.referrer = lines.iter().rev().find_map(|line| line.referrer);
+
     if pay_with.text() == ALL_POINTS {
         for (asset, units) in owned {
             let Some(merchant) = names.program_of(asset).map(|program| program.merchant) else {
@@ -173,11 +182,13 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
             units: None,
         });
     }
+
     let mut order = form
         .chain
         .checkout(buyer, shop, choices)
         .await
         .map_err(mistyped)?;
+
     form.facts
         .extend(order.charges.iter().flat_map(charge_facts));
     let days = order.purchase.min_return_days;
@@ -191,6 +202,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
             .referrer
             .map(|referrer| ("referrer", names.account_cell(&referrer))),
     );
+
     let (shown, address) = match Vec::from_iter(address.lines()) {
         lines if lines.is_empty() || !order.is_shipped() => (tr!("No address"), None),
         lines => {
@@ -201,6 +213,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
         }
     };
     form.facts.push(("deliver_to", cells::words(shown)));
+
     let rest = Checkout {
         carts: form.carts.clone(),
         buyer,
@@ -210,6 +223,7 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Order(order.action().body(), rest))
 }
 
+/// Serves the form of an order step that needs no input.
 async fn confirm(
     form: &mut Dialog<'_>,
     step: mall::Step,
@@ -238,6 +252,7 @@ pub(super) async fn ship_order(form: &mut Dialog<'_>) -> Step {
         "",
         [text("tracking", "Tracking number").optional().hint(PUBLIC)],
     )?;
+
     update(
         form,
         &order,
@@ -255,6 +270,7 @@ pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
         "The buyer is refunded.",
         [reason().optional()],
     )?;
+
     update(
         form,
         &order,
@@ -281,15 +297,17 @@ pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
-    /// The most units of a line that a list offers one by one.
+    /// The largest quantity up to which a drop-down list offers every value.
     const LISTED: u32 = 50;
     static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
         (0..mall::MAX_LINES)
             .map(|at| format!("line_{at}"))
             .collect()
     });
+
     let order = order(form).await?;
     let products = products(form.visit, &order.lines).await?;
+
     let mut choices = Vec::new();
     for ((line, (name, _)), field) in order
         .lines
@@ -317,6 +335,7 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
             )),
         );
     }
+
     let kind = if order.lines.iter().any(|line| line.kept() > LISTED) {
         "textarea"
     } else {
@@ -330,6 +349,7 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
         "The shop refunds them when they arrive.",
         [other, reason().optional()],
     )?;
+
     let lines = goods(
         &Vec::from_iter(choices.iter().chain([&other]).map(|choice| choice.text())).join("\n"),
     )?;
@@ -354,6 +374,7 @@ pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> Step {
     let order = order(form).await?;
     let about = "An arbiter decides. Without a ruling in time, the dispute lapses.";
     let [reason] = form.ask("Dispute the order", about, [reason()])?;
+
     update(
         form,
         &order,
@@ -374,6 +395,7 @@ pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
         "The shop gets the rest of the payment.",
         [refund, penalty, reason()],
     )?;
+
     update(
         form,
         &order,
@@ -402,6 +424,7 @@ pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
         "Each product of an order is rated once.",
         [sku, stars],
     )?;
+
     update(
         form,
         &order,
@@ -425,6 +448,7 @@ pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
         .programs
         .get(&merchant)
         .map_or(0, |program| program.decimals);
+
     let hint = "Buyers store their encrypted addresses in it. Without one, you take no addresses.";
     let fields = [
         text("address_bucket", "Bucket for addresses")
@@ -436,6 +460,7 @@ pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
     ];
     let about = "Opening a shop pays its stake in POINT. Open orders keep the terms under which they were placed.";
     let [bucket, referral, earn] = form.ask("Terms of the shop", about, fields)?;
+
     let earn = match earn.units(8)? {
         0 => 0,
         _ => earn.units(
@@ -451,6 +476,7 @@ pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
         .optional::<BucketName>()?
         .map(|bucket| bucket.to_string())
         .unwrap_or_default();
+
     form.facts.extend([
         (
             "stake_to_pay",
@@ -466,6 +492,7 @@ pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
         ),
         ("address_bucket", cells::words(&address_bucket)),
     ]);
+
     let address_key = AddressSecret::of(form.key).public();
     Ok(Intent::Act(
         Act::Open(Terms {
@@ -523,6 +550,7 @@ pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
         "An empty field changes nothing.",
         fields.map(Field::optional),
     )?;
+
     let file = as_file(&Vec::from_iter(
         [sku]
             .iter()
@@ -540,6 +568,7 @@ pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
         bucket.optional()?,
     )
     .await?;
+
     Ok(Intent::Import(Review {
         summary,
         facts,
@@ -558,6 +587,7 @@ pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
     let fields = [file("Catalogue"), columns, bucket(), mark, encoding, sheet];
     let [catalogue, columns, bucket, format @ ..] =
         form.ask("Upload a catalogue", about, fields)?;
+
     let columns = columns.optional()?.unwrap_or_default();
     let options = file_options(format)?;
     let (import, summary, facts) = Import::prepare(
@@ -569,6 +599,7 @@ pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
         bucket.optional()?,
     )
     .await?;
+
     Ok(Intent::Import(Review {
         summary,
         facts,
@@ -589,6 +620,7 @@ pub(super) async fn change_stock(form: &mut Dialog<'_>) -> Step {
         number("units", "Units"),
     ];
     let [sku, change, units] = form.ask("Change the stock", "", fields)?;
+
     let change = match change.text() {
         "add" => StockChange::Add(units.get()?),
         "remove" => StockChange::Remove(units.get()?),
@@ -613,6 +645,7 @@ pub(super) async fn delist(form: &mut Dialog<'_>) -> Step {
         "Open orders are not affected.",
         [text("sku", "SKU")],
     )?;
+
     Ok(Intent::Act(
         Act::Delist {
             merchant,
@@ -634,6 +667,7 @@ pub(super) async fn bid(form: &mut Dialog<'_>) -> Step {
         number("amount", "Bid in WMALL"),
     ];
     let [product, keyword, amount] = form.ask("Bid for advertising", about, fields)?;
+
     let target = keyword.optional()?.map_or(Target::Banner, Target::Keyword);
     let units = amount.units(WMALL_DECIMALS)?;
     Ok(Intent::Act(
@@ -651,6 +685,7 @@ pub(super) async fn buy_report(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
     let until_ms = form.hidden("report")?;
     let [] = form.ask("Buy a market report", "", [])?;
+
     let offered: Vec<Report> = form
         .visit
         .mall(Query::Reports {
@@ -680,6 +715,7 @@ async fn refund(form: &mut Dialog<'_>, title: &'static str, step: fn(bool) -> ma
         "",
         [Field::select("restock", "Returned goods", options)],
     )?;
+
     update(form, &order, step(restock.get()?)).await
 }
 

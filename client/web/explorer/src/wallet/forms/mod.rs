@@ -25,6 +25,7 @@ pub(super) async fn run(name: &str, dialog: &mut Dialog<'_>) -> Step {
             }
         };
     }
+
     let handler = routes! {
         core: send request_payment pay_request sign_in_to_explorer
             name_guardians recover_account keep_my_key grant_allowance

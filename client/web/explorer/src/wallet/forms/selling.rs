@@ -68,6 +68,7 @@ pub(super) async fn set_delivery_method(form: &mut Dialog<'_>) -> Step {
     let about = "It replaces a method with the same name. The first method is the default.";
     let [name, is_pickup, fee, free_from, location] =
         form.ask("Set delivery method", about, fields)?;
+
     policy.set_method(DeliveryMethod {
         name: name.get()?,
         is_pickup: is_pickup.get()?,
@@ -93,6 +94,7 @@ pub(super) async fn remove_delivery_method(form: &mut Dialog<'_>) -> Step {
         "Open orders are not affected.",
         [name],
     )?;
+
     policy.methods.retain(|one| one.name != name.text());
     act(Act::SetPolicy { merchant, policy })
 }
@@ -107,6 +109,7 @@ pub(super) async fn set_locations(form: &mut Dialog<'_>) -> Step {
         "One per line, besides the main stock. Stock stays under the name that it had.",
         [names],
     )?;
+
     policy.locations = names
         .text()
         .lines()
@@ -130,6 +133,7 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> Step {
         purpose: PurposeId { owner, name },
         is_anonymous,
     } = policy.verification.unwrap_or(none);
+
     let modes = [
         ("false", "Their certified accounts"),
         ("true", "Pseudonyms, on the command line"),
@@ -148,6 +152,7 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> Step {
         "Switching to or from pseudonyms, or changing their purpose, restarts blocks and limits per buyer.",
         fields,
     )?;
+
     let is_anonymous = is_anonymous.get()?;
     policy.verification = purpose.optional()?.map(|name| Verification {
         purpose: PurposeId { owner, name },
@@ -165,6 +170,7 @@ pub(super) async fn mark_service(form: &mut Dialog<'_>) -> Step {
         [("true", "A service, with no delivery"), ("false", "Goods")],
     );
     let [sku, is_service] = form.ask("Mark service", "", [text("sku", "SKU"), kind])?;
+
     act(Act::SetServices {
         merchant,
         skus: vec![sku.get()?],
@@ -186,6 +192,7 @@ pub(super) async fn set_sale_price(form: &mut Dialog<'_>) -> Step {
         "Without a price, the sale ends now.",
         fields,
     )?;
+
     let sale = match price.filled() {
         Some(price) => Some(SalePrice {
             price: price.point()?,
@@ -220,6 +227,7 @@ pub(super) async fn issue_coupon(form: &mut Dialog<'_>) -> Step {
         "It replaces a coupon with the same code, whose uses still count.",
         fields,
     )?;
+
     let coupon = Coupon {
         code: code.get()?,
         discount: parse_discount(discount.text()).map_err(invalid)?,
@@ -239,6 +247,7 @@ pub(super) async fn end_coupon(form: &mut Dialog<'_>) -> Step {
         "Open orders are not affected.",
         [text("code", "Coupon")],
     )?;
+
     act(Act::EndCoupon {
         merchant,
         code: code.get()?,
@@ -265,6 +274,7 @@ pub(super) async fn record_stock(form: &mut Dialog<'_>) -> Step {
         "A count includes the reserved units.",
         fields,
     )?;
+
     let movement = if kind.text() == "move" {
         Movement::MoveTo(to.text().into())
     } else {
@@ -292,6 +302,7 @@ pub(super) async fn block_customer(form: &mut Dialog<'_>) -> Step {
         "Open orders are not affected.",
         [],
     )?;
+
     act(Act::Block {
         merchant,
         buyer,
@@ -314,6 +325,7 @@ pub(super) async fn share_sales(form: &mut Dialog<'_>) -> Step {
         about,
         [Field::select("provider", "Data provider", options).optional()],
     )?;
+
     act(Act::ShareSales {
         provider: provider.optional()?,
     })
@@ -330,6 +342,7 @@ pub(super) async fn set_report_prices(form: &mut Dialog<'_>) -> Step {
         "Prices are in POINT. Each level includes the coarser ones.",
         fields,
     )?;
+
     act(Act::OfferReports(ReportPrices {
         market: market.point()?,
         category: category.point()?,
@@ -346,6 +359,7 @@ pub(super) async fn buy_provider_report(form: &mut Dialog<'_>) -> Step {
         "What you have paid for a coarser level counts.",
         [Field::new("hidden", "detail", "")],
     )?;
+
     let detail = detail.choice()?;
     let all: Vec<DataProvider> = form.visit.mall(Query::Providers).await?;
     let limit = all

@@ -22,6 +22,7 @@ pub(crate) async fn page(
         .delivery
         .as_ref()
         .ok_or_else(|| invalid("this order has no address").hint("Go back to the order."))?;
+
     let gone = || vec![Block::text("The address is deleted.")];
     let form = (!order.awaits_shipping()).then(|| {
         Block::Form(Form::post(
@@ -30,6 +31,7 @@ pub(crate) async fn page(
             "Delete address",
         ))
     });
+
     let mut blocks = if delete {
         if order.awaits_shipping() {
             return Err(
@@ -37,6 +39,7 @@ pub(crate) async fn page(
                     .hint("Delete it later."),
             );
         }
+
         match mailbox {
             Some(mailbox) => mailbox.forget_address(id).await?,
             None => {
@@ -67,6 +70,7 @@ pub(crate) async fn page(
         let about = "Only the shop can read the address. Either of you can delete it once the order is shipped or finished.";
         [Block::text(about)].into_iter().chain(form).collect()
     };
+
     blocks.push(Block::Links(vec![(
         "back_to_order",
         format!("/orders/{id}"),

@@ -25,7 +25,7 @@ pub(crate) struct Line {
     /// The product's name when it was added.
     pub(crate) name: String,
     pub(crate) referrer: Option<AccountId>,
-    /// Random, so that the order for these lines has a reference of its own.
+    /// A random value that makes the reference of an order for this line unique.
     pub(crate) nonce: String,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct Line {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Sent {
     pub(crate) lines: Vec<Line>,
-    /// When its transaction can no longer execute.
+    /// The time after which the order's transaction can no longer execute.
     pub(crate) until_ms: u64,
 }
 
@@ -51,12 +51,14 @@ impl Cart {
         let known = self.sent.len();
         self.sent
             .retain(|sent| reference(&sent.lines) != reference(ordered));
+
         for other in ordered
             .iter()
             .filter(|_| is_placed && self.sent.len() < known)
         {
             if let Some(line) = self.lines.iter_mut().find(|line| line.nonce == other.nonce) {
-                // Units that were added since then need another reference.
+                // Units added since the order was sent need a new nonce, so that their order gets a
+                // new reference.
                 line.nonce = format!(
                     "{:.16}",
                     blake3::hash(line.nonce.as_bytes()).to_hex().as_str()
@@ -64,6 +66,7 @@ impl Cart {
                 line.quantity = line.quantity.saturating_sub(other.quantity);
             }
         }
+
         self.lines.retain(|line| line.quantity > 0);
     }
 }
@@ -78,7 +81,8 @@ pub(crate) fn units(lines: &[Line]) -> Vec<Units> {
         .collect()
 }
 
-/// Returns the reference of an order for these lines. Checking out again after a timeout therefore cannot order twice.
+/// Returns the reference of an order for these lines. The same lines give the same reference, so
+/// checking out again after a timeout cannot order twice.
 pub(crate) fn reference(lines: &[Line]) -> String {
     let content = Vec::from_iter(lines.iter().map(|line| (&line.nonce, line.quantity)));
     format!(
@@ -87,7 +91,7 @@ pub(crate) fn reference(lines: &[Line]) -> String {
     )
 }
 
-/// The files of all accounts on one chain.
+/// The cart files of all accounts on one chain.
 pub(crate) struct Carts {
     directory: PathBuf,
     chain: Hex,
@@ -137,6 +141,7 @@ impl Carts {
         let mut cart = self.load(account)?;
         let file = self.file(account);
         change(&mut cart)?;
+
         let saved = OutFile::create(&file).and_then(|mut out| {
             out.file()
                 .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
@@ -199,6 +204,7 @@ mod tests {
             wishes: Vec::new(),
             sent,
         };
+
         (0..2).for_each(|_| cart.conclude(&ordered, true));
         assert_eq!((cart.lines[0].quantity, cart.sent.len()), (2, 0));
         assert_ne!(reference(&cart.lines), reference(&ordered));

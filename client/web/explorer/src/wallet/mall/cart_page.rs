@@ -30,6 +30,7 @@ async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Resu
     {
         variant.price = pricing.price_at(wmall_runtime::clock::now_ms());
     }
+
     let cost = |(line, variant): (&Line, &Option<OfferedVariant>)| {
         variant
             .as_ref()
@@ -57,6 +58,7 @@ async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Resu
             stock,
         ]
     });
+
     let total = lines
         .iter()
         .zip(&variants)
@@ -88,6 +90,7 @@ pub(crate) async fn page(
         let notice = "An order is not confirmed yet. Its goods leave the cart once it is.";
         page = page.section("", [Block::Notice(notice.into())]);
     }
+
     for merchant in BTreeSet::from_iter(lines.iter().map(|line| line.merchant)) {
         let own = Vec::from_iter(
             lines
@@ -100,6 +103,7 @@ pub(crate) async fn page(
             of_shop(visit, merchant, &own).await?,
         );
     }
+
     let line = Field::select(
         "line",
         "Product",
@@ -118,6 +122,7 @@ pub(crate) async fn page(
             change
         }],
     );
+
     let offers =
         futures_util::future::try_join_all(wishes.iter().map(|id| offer(visit, *id))).await?;
     let wish = Field::select(
@@ -144,7 +149,8 @@ async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Resu
     if !product.skus.contains(&sku) {
         return Err(invalid("the shop no longer sells this variant"));
     }
-    // A damaged link must not keep anyone from buying.
+
+    // Ignore an invalid referrer: a damaged link must not prevent a purchase.
     let referrer = form
         .optional("ref")
         .ok()
@@ -214,5 +220,6 @@ pub(crate) async fn change(
         }
         _ => return Err(not_found("there is no such page")),
     }
+
     Ok(Reply::Redirect("/cart".into()))
 }

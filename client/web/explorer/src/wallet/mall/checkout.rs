@@ -14,7 +14,8 @@ use crate::site::Site;
 /// The longest time from sending an order until its last attempt has expired.
 const MAX_DOUBT_MS: u64 = 10 * 60_000;
 
-/// What happens around the transaction of an order.
+/// The steps before and after an order's transaction: storing the delivery address and updating the
+/// cart.
 pub(crate) struct Checkout {
     pub(crate) carts: Arc<Carts>,
     pub(crate) buyer: AccountId,
@@ -34,6 +35,7 @@ impl Checkout {
             cart.sent.push(Sent { lines: self.lines.clone(), until_ms: now_ms() + MAX_DOUBT_MS });
             Ok(())
         })?;
+
         let Some(address) = &self.address else {
             return Ok(());
         };

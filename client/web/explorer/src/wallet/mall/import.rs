@@ -40,7 +40,7 @@ pub(crate) fn check_rows(bad: &BadRows) -> Result<()> {
     })
 }
 
-/// Returns what a review shows of how a file was read.
+/// Returns the review's facts about how a file was parsed. Fails if the file has bad rows.
 pub(crate) fn findings(found: &Findings, ignored: &[String]) -> Result<Facts> {
     check_rows(&found.bad_rows)?;
     let lists = [
@@ -68,7 +68,8 @@ pub(crate) fn as_file(fields: &[(&str, &str)]) -> Result<Bytes> {
 }
 
 impl Import {
-    /// Reads an uploaded catalogue, or without a `file` the form of one product. Returns it with its description.
+    /// Parses and checks a catalogue file. Returns the import, with the summary and the facts for
+    /// its review.
     pub(crate) async fn prepare(
         visit: &Visit<'_>,
         merchant: &AccountId,
@@ -84,12 +85,14 @@ impl Import {
             .await
             .map_err(mistyped)?
             .merchant;
+
         let read =
             wmall_tasks::blocking(move || Catalogue::inspect(&file[..], &columns, &options, None));
         let catalogue = read
             .await
             .map_err(|why| unavailable("internal", why))?
             .map_err(invalid_file)?;
+
         let found = findings(&catalogue.findings, &catalogue.totals.ignored_columns)?;
         catalogue
             .check(&visit.site.chain.catalogue(merchant).await?)
@@ -97,6 +100,7 @@ impl Import {
         if catalogue.needs_store && visit.site.required_store().map(|_| bucket.is_none())? {
             return Err(invalid("name a bucket for the descriptions"));
         }
+
         let totals = &catalogue.totals;
         let summary = tr!(
             "List or update {} {} of {}",
@@ -108,6 +112,7 @@ impl Import {
             },
             visit.names.who(&merchant)
         );
+
         let fees = visit.site.chain.parameters().await?.fees;
         let fee = if [fees.base, fees.per_byte, fees.per_leaf] == [0; 3] {
             "none"
@@ -120,6 +125,7 @@ impl Import {
             ("fee", Cell::text(crate::language::word(fee))),
         ];
         facts.extend(found);
+
         Ok((
             Self {
                 catalogue,

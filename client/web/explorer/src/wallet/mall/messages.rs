@@ -46,6 +46,7 @@ impl Inbox<'_> {
             || self.contact(&other),
             |id| cells::order(id).link(format!("{PATH}?order={id}")),
         );
+
         let mut sender = self.visit.names.account_cell(&letter.from);
         if !letter.is_verified {
             sender = words(tr!(
@@ -53,6 +54,7 @@ impl Inbox<'_> {
                 self.visit.names.who(&letter.from)
             ));
         }
+
         let text = letter
             .text
             .as_ref()
@@ -68,7 +70,8 @@ impl Inbox<'_> {
         ))
     }
 
-    /// Returns what to tell the user, if the page does not show the result.
+    /// Sends a message, discloses a thread or changes a relation, as the form asks. Returns a
+    /// confirmation text if the page would not otherwise show the result.
     async fn change(&self, form: &Params) -> Result<Option<String>> {
         match (
             self.thread,
@@ -100,6 +103,7 @@ impl Inbox<'_> {
         let updates = notices(self.visit, self.owner).await?;
         let contacts = self.mailbox.contacts().await?;
         let followers = self.mailbox.followers(None).await?.into_iter().collect();
+
         let lists = [
             ("followed", contacts.following),
             ("blocked", contacts.blocked),
@@ -115,6 +119,7 @@ impl Inbox<'_> {
                 format!("{PATH}?shop={}", shop.address()),
             )
         });
+
         Ok(page.section("Order updates", [updates]).section(
             "Contacts",
             [
@@ -131,6 +136,7 @@ impl Inbox<'_> {
             .mailbox
             .read(self.thread, self.query.optional("after")?)
             .await?;
+
         let is_party = self
             .order
             .as_ref()
@@ -143,6 +149,7 @@ impl Inbox<'_> {
                 .filter(|_| is_party)
                 .map(|_| self.form(text, "Send the message")),
         );
+
         head.push(Block::table(
             ("messages", "There are no messages."),
             ["time", "thread", "written_by", "message"],
@@ -155,6 +162,7 @@ impl Inbox<'_> {
                 .into_iter()
                 .collect(),
         ));
+
         let title = match self.thread {
             None => {
                 return self
@@ -179,6 +187,7 @@ impl Inbox<'_> {
             }
             Some(Thread::Order(id)) => tr!("Order {}", id),
         };
+
         if is_party
             && self
                 .order
@@ -196,6 +205,7 @@ impl Inbox<'_> {
             );
             head.push(self.form(field, "Disclose the thread"));
         }
+
         Ok(start(self.visit, tr!("Messages: {}", title)).section("", head))
     }
 }
@@ -212,6 +222,7 @@ pub(crate) async fn respond(
     };
     let query = &request.query;
     let own = key.account();
+
     let order = match query.optional("order")? {
         Some(id) => Some(find(visit, id).await?.order),
         None => None,
@@ -220,6 +231,7 @@ pub(crate) async fn respond(
         .as_ref()
         .map(|order| Thread::Order(order.id))
         .or(query.optional("with")?.map(Thread::With));
+
     let shop = order
         .as_ref()
         .filter(|order| order.buyer != own)
@@ -228,6 +240,7 @@ pub(crate) async fn respond(
     let owner = shop
         .filter(|shop| visit.viewer.accounts.contains(shop))
         .unwrap_or(own);
+
     let mailbox = visit
         .site
         .mailbox(key)
@@ -241,6 +254,7 @@ pub(crate) async fn respond(
         thread,
         order,
     };
+
     let form = request.form().await?;
     let mut head = Vec::new();
     if request.is_post {
@@ -250,6 +264,7 @@ pub(crate) async fn respond(
             Err(failed) => head.extend(failed.blocks()),
         }
     }
+
     if owner == own
         && visit
             .site
@@ -260,6 +275,7 @@ pub(crate) async fn respond(
     {
         head.push(visit.forms(&["turn_on_messages"], ""));
     }
+
     match inbox.page(head, form.text("text")).await {
         // The service is down, and the user's text must not be lost.
         Err(failed) if !form.text("text").is_empty() => {
