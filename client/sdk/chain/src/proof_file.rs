@@ -1,4 +1,4 @@
-//! Proof files: figures of the ledger with all that is needed to verify them offline, given only the genesis.
+//! Proof files: ledger data with the evidence to verify it offline, given only the genesis.
 
 use bincode::{Decode, Encode};
 use jsonrpsee_ws_client::WsClient;
@@ -115,6 +115,7 @@ impl Claim {
     }
 }
 
+/// The proof of one claim, as a proof file stores it.
 #[derive(Debug, Clone, Encode, Decode)]
 enum Evidence {
     Block(Header, Vec<Digest>, CertifiedCheckpoint),
@@ -128,7 +129,8 @@ enum Evidence {
 pub struct Proven {
     /// What is proven.
     pub claim: Claim,
-    /// The block that has it, or after which the state had this value. A later state may differ.
+    /// The height of the block that the claim is about, or after which the state had this value. A
+    /// later state may differ.
     pub height: u64,
     /// Time of that block, in milliseconds since the Unix epoch.
     pub time_ms: u64,
@@ -171,6 +173,7 @@ impl Evidence {
                 {
                     return Err(invalid("the transaction is not that of the receipt"));
                 }
+
                 // The id does not cover the signatures, so they are not proven.
                 let signed = transaction.clone().map(|found| Transaction {
                     signatures: Vec::new(),
@@ -199,6 +202,7 @@ impl Evidence {
                 )
             }
         };
+
         Ok(Proven {
             claim,
             height: height.0,
@@ -221,6 +225,8 @@ pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, 
     if all.is_empty() {
         return Err(ChainError::NotProven("the file has no claims".into()));
     }
+
+    // The light client only moves forward, so verify in epoch order.
     all.sort_by_key(|evidence| evidence.checkpoint().checkpoint.epoch);
     let mut light = LightClient::new(genesis)?;
     let mut ends = ends.iter().peekable();
@@ -248,6 +254,7 @@ async fn evidence(
             found.checkpoint,
         ));
     }
+
     if let Claim::Transaction { id } = claim {
         let view = client.transaction(id.into()).await.map_err(failed)?;
         let proof = view
@@ -258,6 +265,7 @@ async fn evidence(
             view.transaction.map(|bytes| decode(&bytes.0)).transpose()?,
         ));
     }
+
     let view = client
         .state_proof(Hex(claim.entry().map_or([0; 32], |(key, _)| key)))
         .await
@@ -281,6 +289,7 @@ impl ChainClient {
             for claim in claims {
                 all.push(evidence(&self.network, &client, *claim).await?);
             }
+
             let epoch = all
                 .iter()
                 .map(|evidence| evidence.checkpoint().checkpoint.epoch.0)

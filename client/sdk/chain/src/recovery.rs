@@ -24,7 +24,7 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// Fails if no validator responds, or the token may not see this.
+    /// Fails if no validator responds, or the access token does not permit the read.
     pub async fn protection(&self, account: &AccountId) -> Result<Protection, ChainError> {
         self.run_query(queries::Protection { account: *account })
             .await
@@ -44,11 +44,12 @@ impl ChainClient {
         Ok(self.query_if_known(query).await?.flatten())
     }
 
-    /// Returns what is left of an account's allowance, or `None` if it needs none. The result has no proof.
+    /// Returns an account's remaining allowance, or `None` if the account needs no allowance. The
+    /// result has no proof.
     ///
     /// # Errors
     ///
-    /// Fails if no validator responds, or the token may not see this.
+    /// Fails if no validator responds, or the access token does not permit the read.
     pub async fn allowance(&self, account: &AccountId) -> Result<Option<u64>, ChainError> {
         self.run_query(queries::Allowance { account: *account })
             .await

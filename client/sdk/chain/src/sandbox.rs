@@ -16,12 +16,13 @@ use wmall_rbft::{ChainId, Epoch, Sequence, Time};
 
 use crate::planner::error::{PlanError, Rejection};
 
-/// 1,000 POINT, which is also a merchant's deposit.
+/// An account's starting balance and a merchant's deposit: 1,000 POINT.
 const FUNDS: u64 = 10_000_000;
 /// 2027-01-01, at midnight UTC.
 const START: Time = Time(1_798_761_600_000);
 
-/// A chain without fees that has POINT. Accounts have names, and each starts with 1,000 POINT.
+/// An in-memory chain with the POINT asset and no fees. Accounts have names, and each starts with
+/// 1,000 POINT.
 pub struct Sandbox {
     chain: ChainId,
     state: BTreeMap<Key, Vec<u8>>,
@@ -56,6 +57,7 @@ impl Sandbox {
             predecessor: None,
             archive: None,
         };
+
         let mut this = Self {
             chain: genesis.id(),
             state: BTreeMap::new(),
@@ -64,6 +66,7 @@ impl Sandbox {
             operator,
         };
         this.apply(launch(&genesis, &Sections::new(), &this.state).map_err(broken)?);
+
         this.run(
             &this.operator.for_account(council()),
             reserve::Act::Open {
@@ -82,7 +85,7 @@ impl Sandbox {
         }
     }
 
-    /// Returns the time of the next scheduled action.
+    /// Executes a block of `transactions`, and returns the time of the next scheduled action.
     fn block(&mut self, transactions: Vec<Transaction>) -> Result<Option<Time>, PlanError> {
         self.height += 1;
         let parent = self.chain.0;
@@ -94,6 +97,7 @@ impl Sandbox {
             proposal: parent,
             transactions,
         };
+
         let done = execute(&Modules, &self.state, &block).map_err(broken)?;
         self.apply(done.writes);
         Ok(done.wake_at)
@@ -127,7 +131,8 @@ impl Sandbox {
         self.fund(key.account(), "start").map(|_| key)
     }
 
-    /// Admits a merchant that has `till` on its staff. Its points have no decimals, and its name in capitals as their symbol.
+    /// Admits a merchant that has `till` on its staff. The merchant's points have no decimals, and
+    /// their symbol is `name` in upper case.
     pub fn merchant(
         &mut self,
         name: &str,
@@ -138,6 +143,7 @@ impl Sandbox {
         let merchant = key.account();
         self.admit(merchant, name, Role::Merchant)?;
         self.fund(merchant, "deposit")?;
+
         let steps = [
             points::Act::Create {
                 symbol: name.to_uppercase(),
@@ -164,7 +170,7 @@ impl Sandbox {
             .try_for_each(|body| self.run(&key, body).map(drop))
     }
 
-    /// Runs an action in its own block. One that fails returns [`PlanError::Rejected`].
+    /// Runs an action in its own block. Returns [`PlanError::Rejected`] if the action fails.
     pub fn run(&mut self, key: &KeyFile, body: Body) -> Result<Receipt, PlanError> {
         let nonce = self
             .state()
@@ -178,6 +184,7 @@ impl Sandbox {
             self.time.0,
             body,
         ));
+
         let simulated = simulate(
             &Modules,
             &self.state,
@@ -196,11 +203,13 @@ impl Sandbox {
         }
     }
 
-    /// Lets up to ten years pass.
+    /// Advances the time by `ms`, at most ten years, and runs the scheduled actions that become
+    /// due.
     pub fn wait(&mut self, ms: u64) -> Result<(), PlanError> {
         if ms > 3660 * wmall_ledger::DAY_MS {
             return Err(broken("a wait of over ten years"));
         }
+
         self.time = self.time.plus(ms);
         while self.block(Vec::new())?.is_some_and(|due| due <= self.time) {}
         Ok(())

@@ -69,10 +69,11 @@ async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
     {
         Ok(Ok(answers)) => answers,
         Ok(Err(refusal @ CallError::Call(_))) => return Err(Failed::Busy(failed(refusal))),
-        // Perhaps only the response was lost. A user who is told that it failed would sign again and pay
-        // twice.
+        // The validator may have accepted the transaction even though the response was lost.
+        // Reporting a failure would make the user sign again and pay twice.
         Ok(Err(_)) | Err(_) => return Err(Failed::Taken),
     };
+
     let Some(answer) = answers.into_iter().next() else {
         return Err(Failed::Taken);
     };
@@ -84,7 +85,8 @@ async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
 }
 
 impl ChainClient {
-    /// Returns the index of an account's home validator, which receives its transactions first, or of its substitute.
+    /// Returns the index of the validator that receives an account's transactions first: the home
+    /// validator or its substitute.
     pub(crate) async fn home(&self, account: &AccountId) -> usize {
         self.network
             .home_or_nearest(usize::from(account.0[0]) % self.network.validators.len().max(1))
@@ -123,6 +125,7 @@ impl ChainClient {
             .await?)
     }
 
+    /// Like `send_until`, with an explicit deadline, and an error that distinguishes a used nonce.
     pub(crate) async fn send_before(
         &self,
         transaction: &Transaction,
@@ -134,6 +137,7 @@ impl ChainClient {
         if let Err(why) = Transaction::check(&bytes.0, &self.network.genesis.id(), &Zip215) {
             return Err(Unsent::Other(ChainError::Refused(why.to_string())));
         }
+
         let home = self.home(&transaction.unsigned.sender).await;
         let count = self.network.validators.len();
         let mut last = ChainError::Unreachable("the configuration lists no validators".into());
@@ -144,6 +148,7 @@ impl ChainClient {
         let mut is_any_busy = false;
         let mut busy = None;
         let mut waits = 0;
+
         for (tries, validator) in self
             .network
             .validators
@@ -166,6 +171,7 @@ impl ChainClient {
             if left.is_zero() || !taken && (rejecting.suffice() || is_round_over && !is_any_busy) {
                 break;
             }
+
             is_any_busy &= !is_round_over;
             // Back off after each wait: resending does not help a busy chain.
             let patience = left.min(FAILOVER_DELAY * (1 << waits.min(4)));
@@ -178,6 +184,7 @@ impl ChainClient {
                     continue;
                 }
             };
+
             match self.send_by(&client, &bytes, &id, until, patience).await {
                 Ok(acknowledged) => return Ok(acknowledged),
                 Err(Failed::Taken) => waits += 1,
@@ -195,10 +202,12 @@ impl ChainClient {
                     busy = Some(why);
                 }
             }
+
             if !rejecting.suffice() || waits > 0 {
                 tokio::time::sleep(PAUSE).await;
             }
         }
+
         Err(match rejection {
             Some((why, Some(RefusalCode::NonceUsed))) => {
                 Unsent::NonceUsed(rejecting.confirm(ChainError::Refused(why)))
@@ -222,6 +231,7 @@ impl ChainClient {
             QUICK_CALL_TIMEOUT
         };
         let (client, status) = self.network.dial_witness(validator, limit).await?;
+
         // The first round skips lagging validators, which would check against stale state. It also skips followers
         // while other nodes remain, since a node that has just lost its seat can no longer relay.
         if tries < count && status.is_behind() || tries + 1 < count && status.seat.is_none() {
@@ -237,6 +247,7 @@ impl ChainClient {
                 "{validator} reaches too few other validators"
             )));
         }
+
         Ok((client, status))
     }
 
@@ -280,6 +291,7 @@ impl ChainClient {
                     .map(Acknowledged::Ordered);
             }
         }
+
         let proof = client
             .wait(named, Stage::Final, patience)
             .await
@@ -307,6 +319,7 @@ impl ChainClient {
                 "epoch {epoch} is known to have ended"
             )));
         }
+
         let (light, _) = self.network.light_at(client, epoch).await?;
         light.check_ordered(id, &found, &Zip215)?;
         Ok(found.block.proposal.sequence.0)

@@ -23,6 +23,8 @@ use crate::ChainClient;
 
 /// Minimum validity period of a transaction, in milliseconds.
 pub(crate) const VALID_MS: u64 = 120_000;
+/// Number of distinct offsets, in milliseconds, that can be added to an expiry time to make it
+/// unique.
 const SLOTS: u64 = 1 << 16;
 
 /// Permutes the 16-bit numbers, with a Feistel network.
@@ -104,6 +106,8 @@ impl ChainClient {
         Ok(self.prepare(key, None, &body.into(), 0).await?.transaction)
     }
 
+    /// Fetches the nonce and a fee estimate, adds the action's proof if it needs one, and signs the
+    /// transaction.
     pub(crate) async fn prepare(
         &self,
         key: &KeyFile,
@@ -134,6 +138,7 @@ impl ChainClient {
                 signatures,
                 ..unsigned
             };
+
             // Placeholder signatures are enough for an estimate, and no validator can execute the draft.
             let mut signatures: Vec<_> = signers()
                 .map(|key| Signed {
@@ -146,6 +151,7 @@ impl ChainClient {
                 unsigned,
                 signatures,
             };
+
             // The estimate ignores the nonce and the expiry time, so all four calls share one round trip.
             let (anchor, time, account, estimate) = tokio::join!(
                 client.checkpoint(None),
@@ -162,6 +168,7 @@ impl ChainClient {
                 .copied()
                 .unwrap_or(0);
             transaction.unsigned.max_fee = estimate.map_err(failed)?.fee.saturating_mul(2);
+
             action.prove(&mut transaction.unsigned)?;
             signers().for_each(|key| key.add_to(&mut transaction));
             Ok(Prepared {
@@ -169,6 +176,7 @@ impl ChainClient {
                 anchor,
             })
         };
+
         self.network
             .inquire(
                 self.connect(self.home(&key.account()).await).await?,
@@ -205,6 +213,7 @@ impl ChainClient {
         let nonce = view.nonces.get(usize::from(lane)).copied();
         let nonce =
             nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
+
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(&self.network.genesis.id(), council(), nonce, until, body);
         Ok(Transaction {
@@ -217,9 +226,10 @@ impl ChainClient {
         })
     }
 
-    /// Drafts an unsigned transaction of `sender` that needs several signatures: those of the sender's keys, and for a swap
-    /// those of `other`. It stays valid for almost a day. It uses the nonce lane that [`Self::execute`] leaves alone, so of
-    /// an account's open drafts only the first to be submitted can execute.
+    /// Drafts an unsigned transaction of `sender` that needs several signatures: from the sender's
+    /// keys and, for a swap, from the keys of `other`. The draft stays valid for almost a day. All
+    /// such drafts share the nonce lane that [`Self::execute`] does not use, so only the first of
+    /// an account's open drafts to be submitted can execute.
     ///
     /// # Errors
     ///
@@ -255,6 +265,7 @@ impl ChainClient {
         const LANE: u8 = 15;
         const NEW_KEYS: u64 = 8;
         const WORK_UNITS: u32 = 2;
+
         let mut signatures = 0u8;
         for account in std::collections::BTreeSet::from_iter(
             [sender]
@@ -271,6 +282,7 @@ impl ChainClient {
                 .await?
                 .map_or(1, |known| known.threshold);
         }
+
         let client = self.nearest().await?;
         let fees = wmall_ledger::Parameters::from(&self.parameters().await?).fees;
         let nonces = client
@@ -278,6 +290,7 @@ impl ChainClient {
             .await
             .map_err(failed)?
             .nonces;
+
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(
             &self.network.genesis.id(),
@@ -290,6 +303,7 @@ impl ChainClient {
             fee_payer,
             ..unsigned
         };
+
         // The other signers' keys may be unknown, so the fee cannot be simulated.
         let bytes = encode(&unsigned).len() + size_of::<Signed>() * usize::from(signatures);
         let fees = fees.with_proof(wmall_chain_runtime::surcharge(&action.body));
@@ -302,6 +316,7 @@ impl ChainClient {
                 .saturating_mul(2),
             ..unsigned
         };
+
         action.prove(&mut unsigned)?;
         Ok(Transaction {
             unsigned,
@@ -309,7 +324,8 @@ impl ChainClient {
         })
     }
 
-    /// Returns the keys that may sign for an account, proven, or `None` if it has never sent a transaction.
+    /// Returns the keys that may sign for an account, verified by a proof, or `None` if the account
+    /// has never sent a transaction.
     ///
     /// # Errors
     ///
@@ -318,7 +334,7 @@ impl ChainClient {
         Ok(self.signers(account).await?.map(|known| known.keys))
     }
 
-    /// Returns the council's current keys and how many of them must sign, proven.
+    /// Returns the council's current keys and how many of them must sign, verified by a proof.
     ///
     /// # Errors
     ///
@@ -351,6 +367,7 @@ mod tests {
         let times: Vec<(u64, u64)> = earliest
             .map(|earliest| (earliest, unique_time(earliest)))
             .collect();
+
         assert!(
             times
                 .iter()

@@ -22,7 +22,7 @@ const PAGE: u32 = 100;
 /// Delay between polls while the validator's index lags behind its checkpoint.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Decodes a holding. An asset that the account never held yields an empty one.
+/// Decodes a holding. Returns an empty holding if the account never held the asset.
 fn held(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
     let nothing = Holding {
         asset,
@@ -36,7 +36,8 @@ fn held(entry: Option<Vec<u8>>, asset: AssetId) -> Result<Holding, ChainError> {
         .unwrap_or(nothing))
 }
 
-/// Decodes an entry of a history. An older validator sends no receipt, but then the chain has no events to need.
+/// Decodes a history entry. An older validator sends no receipt, but its chain has no events, so
+/// the entry's other fields are enough to rebuild the receipt.
 fn served(entry: &EntryView) -> Result<Served, ChainError> {
     let bare = Receipt {
         id: TransactionId(entry.id.0),
@@ -57,7 +58,8 @@ fn served(entry: &EntryView) -> Result<Served, ChainError> {
 }
 
 impl ChainClient {
-    /// Returns an account's balance before the chain's first block: that of the genesis, or the inherited one.
+    /// Returns an account's balance before the chain's first block, as set by the genesis or
+    /// inherited from a predecessor.
     ///
     /// # Errors
     ///
@@ -134,9 +136,11 @@ impl ChainClient {
             .await?;
         let height = state.height;
         let time = state.time;
+
         let fees = AssetId(client.parameters().await.map_err(failed)?.fees.asset);
         let first = self.opening_holding(account, asset).await?;
         let mut statement = Statement::new(*account, fees, first);
+
         let protocol = client.status().await.map_err(failed)?.protocol;
         let scheduled = protocol.map(|_| Subject::Scheduled((*account).into()));
         let mut history = Vec::new();
@@ -167,6 +171,7 @@ impl ChainClient {
                     }
                     history.push(entry);
                 }
+
                 next = part.next;
                 if is_behind {
                     if begun.elapsed() > self.network.timeout {
@@ -179,6 +184,7 @@ impl ChainClient {
                 }
             }
         }
+
         statement
             .add_all(history)
             .map_err(|e| ChainError::NotProven(e.to_string()))?;

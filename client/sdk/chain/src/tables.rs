@@ -22,8 +22,8 @@ use crate::ChainClient;
 pub(crate) type ProvenEntry = ((CertifiedCheckpoint, KeyProof), Option<Vec<u8>>);
 
 impl ChainClient {
-    /// Returns an entry of a module's table, proven, or `None` if it is proven to be absent. The state is that of a
-    /// recent checkpoint.
+    /// Returns an entry of a module's table at a recent checkpoint, or `None` if the entry is
+    /// absent. Either result is verified by a proof.
     ///
     /// # Errors
     ///
@@ -36,8 +36,8 @@ impl ChainClient {
         self.value(&table.key(key), true).await
     }
 
-    /// Reads a proven value. With `recheck`, an absent one is read again from the most advanced validator, because
-    /// it may just have been written through another one.
+    /// Reads a proven value. With `recheck`, an absent value is read again from the validator that
+    /// is furthest ahead, because it may just have been written through another validator.
     async fn value<V: Decode<()>>(
         &self,
         key: &Key,
@@ -51,6 +51,7 @@ impl ChainClient {
             Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key)?,
             found => found?,
         };
+
         if value.is_none()
             && recheck
             && let Some(newest) = self
@@ -64,6 +65,7 @@ impl ChainClient {
                 .await?
                 .0;
         }
+
         Ok(value.map(|value| decode(&value)).transpose()?)
     }
 
@@ -86,7 +88,8 @@ impl ChainClient {
         Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
     }
 
-    /// Returns the proof of a state key with the highest certified checkpoint that any validator gives.
+    /// Asks every validator to prove a state key, and returns the proof with the newest certified
+    /// checkpoint.
     pub(crate) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
         let request = |client: Connection| async move { self.proven_entry(&client, key).await };
         let of = async |validator: &Address| -> Option<ProvenEntry> {
@@ -100,6 +103,7 @@ impl ChainClient {
                 .ok()?
                 .ok()
         };
+
         let all = join_all(self.network.validators.iter().map(of))
             .await
             .into_iter()
@@ -127,7 +131,8 @@ impl ChainClient {
         }
     }
 
-    /// Returns the key to which private records and hidden amounts are encrypted for an account, proven.
+    /// Returns an account's reader key, verified by a proof. Private records and hidden amounts are
+    /// encrypted to this key.
     ///
     /// # Errors
     ///
@@ -148,7 +153,7 @@ impl ChainClient {
             })
     }
 
-    /// Returns an asset with its symbol, proven.
+    /// Returns an asset with its symbol, verified by a proof.
     ///
     /// # Errors
     ///
@@ -163,7 +168,7 @@ impl ChainClient {
         })
     }
 
-    /// Returns the asset with this symbol, proven. The symbol may be in any case.
+    /// Returns the asset with this symbol, verified by a proof. The symbol is case-insensitive.
     ///
     /// # Errors
     ///
@@ -180,7 +185,8 @@ impl ChainClient {
         .await
     }
 
-    /// Returns the first use of a sender's reference, proven, or `None` if no final transaction has used it.
+    /// Returns the first use of a sender's reference, verified by a proof, or `None` if no final
+    /// transaction has used the reference.
     ///
     /// # Errors
     ///
@@ -194,7 +200,7 @@ impl ChainClient {
             .await
     }
 
-    /// Returns an open hold, proven.
+    /// Returns an open hold, verified by a proof.
     ///
     /// # Errors
     ///
@@ -287,7 +293,7 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::Refused`] if the validator's release has none.
+    /// [`ChainError::Refused`] if the validator's release has no module parameters.
     pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
         self.nearest()
             .await?
@@ -296,7 +302,8 @@ impl ChainClient {
             .map_err(failed)
     }
 
-    /// Reads a table entry with a proof, or with a query if the token may not have the proof.
+    /// Reads a table entry with a proof. Falls back to an unverified query if the access token does
+    /// not permit the proof.
     pub(crate) async fn entry_or_query<K: TableKey, V: Encode + Decode<()>>(
         &self,
         table: &Table<K, V>,

@@ -1,4 +1,4 @@
-//! The part of Solidity's ABI that the two contracts use.
+//! The part of Solidity's ABI that the token and vault contracts use.
 
 use wmall_chain_runtime::evm::{EvmAddress, keccak};
 
@@ -43,6 +43,7 @@ pub(crate) fn encode(values: &[Value]) -> Vec<u8> {
             }
         }
     }
+
     [head, tail].concat()
 }
 
@@ -51,6 +52,8 @@ pub(crate) fn call(signature: &str, values: &[Value]) -> Vec<u8> {
     [&keccak(signature.as_bytes())[..4], &encode(values)].concat()
 }
 
+/// Splits a call's output into `N` words. Any other number of words means that the expected
+/// contract is missing.
 pub(crate) fn words<const N: usize>(output: &[u8]) -> Result<[Word; N]> {
     output
         .as_chunks()
@@ -59,7 +62,7 @@ pub(crate) fn words<const N: usize>(output: &[u8]) -> Result<[Word; N]> {
         .map_err(|_| EvmError::NoContract)
 }
 
-/// Saturates, since a balance can have 256 bits.
+/// Converts a word to a `u64`. Saturates, since a balance can have 256 bits.
 pub(crate) fn to_number(word: Word) -> u64 {
     word.iter().fold(0, |number, byte| {
         number.saturating_mul(256).saturating_add((*byte).into())

@@ -20,7 +20,7 @@ pub struct Config {
     pub client: PathBuf,
     /// The key of the ledger account.
     pub key: PathBuf,
-    /// That account, if `key` has replaced its first key.
+    /// The ledger account. Needed only if `key` is not the account's original key.
     pub account: Option<AccountId>,
     /// The EVM key.
     pub evm_key: PathBuf,
@@ -34,10 +34,10 @@ pub struct Config {
     pub max_fee_gwei: u64,
     /// The number of payouts that a successor chain has lost, once the operator has accounted for them.
     pub lost_payouts: u64,
-    /// The pause between two passes.
+    /// The pause between two passes of the daemon's work loop.
     #[serde(rename = "poll", with = "duration")]
     pub poll_ms: u64,
-    /// The wait before a pending transaction gets higher fees.
+    /// How long to wait before resending a pending transaction with higher fees.
     #[serde(rename = "resend", with = "duration")]
     pub resend_ms: u64,
     /// Health and metrics.
@@ -80,6 +80,7 @@ impl Config {
                 why,
             });
         }
+
         for path in [
             &mut config.client,
             &mut config.key,

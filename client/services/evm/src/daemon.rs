@@ -1,4 +1,5 @@
-//! Repeats the passes of a signer or a gateway, and reports their outcome to the operator and to the ledger.
+//! Runs a signer or a gateway in a loop, and reports the outcome of each pass to the operator and
+//! to the ledger.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -99,6 +100,7 @@ impl Daemon {
             .iter()
             .try_for_each(|ops| ops.check_files())
             .map_err(invalid)?;
+
         let wallet = Wallet {
             max_fee_gwei: config.max_fee_gwei,
             patience: Duration::from_millis(config.resend_ms),
@@ -116,7 +118,7 @@ impl Daemon {
         })
     }
 
-    /// Returns the calls of a committee member.
+    /// Returns a `Signer` that uses this daemon's keys and clients.
     pub fn signer(&self) -> Signer<'_> {
         Signer {
             chain: &self.chain,
@@ -125,6 +127,8 @@ impl Daemon {
         }
     }
 
+    /// Runs `pass` forever, and records each outcome in `health`. Logs an outcome only when it
+    /// changes.
     async fn repeat(
         &self,
         health: &Health,
@@ -139,6 +143,7 @@ impl Daemon {
             let outcome = result
                 .map(|()| problems.0)
                 .map_err(|why| format!("{task}: {why}"));
+
             if health.tasks.borrow().get(task) != Some(&outcome) {
                 match &outcome {
                     Ok(problems) if problems.is_empty() => tracing::info!(task, "healthy"),
@@ -146,6 +151,7 @@ impl Daemon {
                     Err(error) => tracing::error!(task, error, "a pass failed; retrying"),
                 }
             }
+
             health
                 .tasks
                 .send_modify(|tasks| drop(tasks.insert(task, outcome)));
@@ -153,7 +159,8 @@ impl Daemon {
         }
     }
 
-    /// Runs until shutdown is requested. A gateway keeps its place in the queues in `directory`.
+    /// Runs until shutdown is requested. A gateway saves its progress through the queues in
+    /// `directory`.
     pub async fn run(&self, role: Role, directory: &Path, shutdown: Shutdown) -> Result<()> {
         let _lock = FolderLock::acquire(directory).map_err(invalid)?;
         let metrics = Metrics::of_process(role.name()).map_err(invalid)?;
@@ -167,6 +174,7 @@ impl Daemon {
             "wmall_evm_queued",
             "A gateway's deposits and payouts that are not final on both chains.",
         )?;
+
         let health = Health {
             role,
             tasks: watch::Sender::default(),
@@ -195,6 +203,7 @@ impl Daemon {
                         .await
                 }
             };
+
             set(
                 &queued,
                 (queue.deposits.open.len() + queue.payouts.open.len()) as u64,
@@ -208,7 +217,8 @@ impl Daemon {
             }
             block.map(|number| set(&finalized, number))
         });
-        // A stuck transaction must not delay the attestations.
+
+        // Relay in a separate loop, so that a stuck transaction does not delay the attestations.
         let relaying = async {
             if role == Role::Signer && self.config.relay {
                 let pass = async |problems: &mut Problems| {
@@ -219,6 +229,7 @@ impl Daemon {
                 self.repeat(&health, "relay", pass).await;
             }
         };
+
         let watching = async {
             loop {
                 supervisor::alive();
@@ -226,6 +237,7 @@ impl Daemon {
                 sleep(Duration::from_secs(1)).await;
             }
         };
+
         supervisor::ready();
         shutdown
             .or(async { tokio::join!(working, relaying, self.report(&health), watching) })
@@ -240,6 +252,7 @@ impl Daemon {
             .subscribe()
             .wait_for(|tasks| tasks.contains_key(health.role()))
             .await;
+
         let mut last: Option<(Instant, bool)> = None;
         let pass = async |_: &mut Problems| {
             let is_healthy = health.readiness() == Readiness::Ready;

@@ -36,6 +36,7 @@ pub enum Revert {
 }
 
 impl Revert {
+    /// Identifies the error by the selector at the start of the revert data.
     pub(crate) fn of(data: &[u8]) -> Self {
         let known = [
             ("Paused()", Self::Paused),
@@ -53,6 +54,7 @@ impl Revert {
                 Self::Underfunded,
             ),
         ];
+
         let found = known
             .into_iter()
             .find(|(signature, _)| data.starts_with(&keccak(signature.as_bytes())[..4]));
@@ -92,7 +94,7 @@ pub enum EvmError {
 }
 
 impl EvmError {
-    /// Returns the code that programs match on, and what to try.
+    /// Returns a machine-readable error code, and a hint for the user.
     pub fn code_and_hint(&self) -> (&'static str, &'static str) {
         match self {
             Self::Unreachable(_)
@@ -133,7 +135,7 @@ pub(crate) fn invalid(why: impl ToString) -> EvmError {
     EvmError::Invalid(why.to_string())
 }
 
-/// The items of a pass that failed, while the others went on.
+/// The failures of individual items, which did not stop the rest of a pass.
 #[derive(Debug, Default)]
 pub(crate) struct Problems(pub(crate) Vec<String>);
 
@@ -145,6 +147,7 @@ impl Problems {
             .extend((self.0.len() < Self::MAX).then(|| problem.to_string()));
     }
 
+    /// Returns the value of `result`, or records its error as a problem of `item`.
     pub(crate) fn note<T>(&mut self, item: impl std::fmt::Display, result: Result<T>) -> Option<T> {
         result
             .map_err(|why| self.add(format!("{item}: {why}")))

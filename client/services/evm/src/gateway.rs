@@ -1,5 +1,6 @@
-//! A payment gateway for a stablecoin. It mints POINT for finalized deposits. For a withdrawal it burns first, which
-//! puts the payout into the ledger's queue, and then pays until a finalized block has the payment.
+//! A payment gateway for a stablecoin. It mints POINT for finalized deposits. For a withdrawal it
+//! first burns the POINT, which puts the payout into the ledger's queue, and then retries the
+//! payment until a finalized EVM block contains it.
 
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::evm::{Vault, payee_in};
@@ -17,9 +18,11 @@ use crate::queue::{Cursor, Queue};
 use crate::vault::{VaultContract, pay_call, payout_id};
 use crate::wallet::Wallet;
 
-/// The most withdrawals that one pass pays, so that deposits get their turn.
+/// Maximum number of withdrawals that one pass pays, so that deposits are not starved.
 const MAX_PAID: usize = 16;
 const MAX_LISTED: usize = 2048;
+/// Maximum number of unfinalized deposits that are subtracted from the vault's balance in the
+/// solvency check.
 const MAX_UNCREDITED: usize = 64;
 
 pub(crate) struct Gateway<'a> {
@@ -65,7 +68,8 @@ impl<'a> Gateway<'a> {
         })
     }
 
-    /// Returns the number of the finalized block.
+    /// Credits finalized deposits, pays withdrawals, and checks that the vault covers the attested
+    /// POINT. Returns the number of the finalized block.
     pub(crate) async fn pass(
         &self,
         queue: &mut Queue,
@@ -73,6 +77,7 @@ impl<'a> Gateway<'a> {
         problems: &mut Problems,
     ) -> Result<u64> {
         problems.note("finalized EVM blocks", self.finalized.check_recent());
+
         let final_deposits = self.contract.status(At::Finalized).await?.deposits;
         for number in queue.deposits.advance(final_deposits) {
             if problems
@@ -82,6 +87,7 @@ impl<'a> Gateway<'a> {
                 queue.deposits.open.remove(&number);
             }
         }
+
         let paid = self.contract.payouts().await?;
         let burnt = self
             .chain
@@ -89,8 +95,9 @@ impl<'a> Gateway<'a> {
             .await?
             .unwrap_or(0);
         let owed = self.pay_queued(&mut queue.payouts, burnt, problems).await?;
+
         let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
-        // A higher setting would hide a payout by a stolen key.
+        // An excessive `lost_payouts` would hide a payout made with a stolen key.
         if unexplained < lost_payouts
             && queue.payouts.open.is_empty()
             && queue.payouts.next >= burnt
@@ -104,6 +111,7 @@ impl<'a> Gateway<'a> {
         } else if queue.payouts.has_room() && queue.payouts.next >= burnt {
             self.take_withdrawals(owed, problems).await?;
         }
+
         let balance = self.backing(final_deposits).await?;
         let books = self
             .chain
@@ -115,7 +123,8 @@ impl<'a> Gateway<'a> {
         Ok(self.finalized.number)
     }
 
-    /// Returns the vault's worth without the deposits that are not final, because their POINT is still owed.
+    /// Returns the vault's balance minus the deposits that are not final, whose POINT has not been
+    /// minted yet.
     async fn backing(&self, final_deposits: u64) -> Result<u64> {
         let latest = self.contract.status(At::Latest).await?;
         let mut balance = latest.balance;
@@ -131,12 +140,14 @@ impl<'a> Gateway<'a> {
         Ok(balance)
     }
 
+    /// Mints the POINT for a finalized deposit. The reference makes this idempotent.
     async fn credit(&self, number: u64) -> Result<()> {
         let (to, units) = self.contract.deposited(number, At::Finalized).await?;
         if is_reserved(&to) {
             tracing::warn!(number, "a deposit names no account, and stays in the vault");
             return Ok(());
         }
+
         let reference = format!("{} deposit {number}", self.vault.address);
         if self
             .chain
@@ -169,7 +180,7 @@ impl<'a> Gateway<'a> {
         Ok(())
     }
 
-    /// Pays the withdrawals that are burnt, and returns the units that are still owed.
+    /// Pays the withdrawals whose POINT has been burnt, and returns the units that are still owed.
     async fn pay_queued(
         &self,
         cursor: &mut Cursor,
@@ -183,11 +194,13 @@ impl<'a> Gateway<'a> {
             let payout = payout.ok_or_else(|| not_found("no validator proves a queued payout"))?;
             let id = payout_id(&payout.holder, payout.units, &payout.reference);
             let is_final = self.contract.is_paid(id, At::Finalized).await?;
-            // Without an address, the gateway's staff has paid in another way.
+            // A reference without an address means that the gateway's staff has paid by other
+            // means.
             let Some(to) = payee_in(&payout.reference).filter(|_| !is_final) else {
                 cursor.open.remove(&number);
                 continue;
             };
+
             match self.pay(payout.id, pay_call(id, to, payout.units)).await {
                 Ok(()) => {}
                 Err(why) if is_individual(&why) => {
@@ -211,7 +224,8 @@ impl<'a> Gateway<'a> {
         let at = payout_position(self.vault.member, number);
         match self.chain.table_entry(table, &at).await {
             Ok(found) => Ok(found),
-            // A validator that lags denies the proof of absence.
+            // A lagging validator refuses to prove that the entry is absent, so ask the validator
+            // that is furthest ahead.
             Err(_) => Ok(self.chain.latest_entry(table, &at).await?),
         }
     }
@@ -241,7 +255,8 @@ impl<'a> Gateway<'a> {
         let frozen: Option<Vec<wmall_ledger::AccountId>> =
             self.chain.query_if_known(queries::FrozenMembers {}).await?;
         let mut open = self.open_withdrawals().await?;
-        // The ledger would reject their payment, which must not hold up the others.
+        // Skip frozen members. The ledger would reject their payments, which would block the other
+        // withdrawals.
         open.retain(|listed| {
             !frozen
                 .iter()
@@ -251,7 +266,8 @@ impl<'a> Gateway<'a> {
 
         let mut paid = 0;
         for listed in open {
-            // The list can be ahead of the proofs, or behind them. The ledger's health reports one that stays open.
+            // The list can be ahead of the proofs or behind them, so skip a withdrawal without a
+            // proof. The ledger's health report shows withdrawals that stay open.
             let Ok(Some(withdrawal)) = self.proven(&WITHDRAWALS, listed.id).await else {
                 continue;
             };

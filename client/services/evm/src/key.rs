@@ -22,7 +22,8 @@ fn address_of(key: &VerifyingKey) -> EvmAddress {
     to_address(keccak(&key.to_sec1_point(false).as_bytes()[1..]))
 }
 
-/// Returns the author of a signature, if the token would accept its form.
+/// Recovers the signer's address. Returns `None` unless the signature has the canonical form that
+/// the token contract accepts.
 pub(crate) fn recover(digest: &[u8; 32], signature: &[u8]) -> Option<EvmAddress> {
     let (id, pair) = signature.split_last()?;
     let id = RecoveryId::from_byte(id.checked_sub(RECOVERY_OFFSET).filter(|id| *id < 2)?)?;
@@ -64,7 +65,7 @@ impl EvmKey {
         address_of(self.0.verifying_key())
     }
 
-    /// Returns `r`, `s` and `v`. The same digest always gets the same signature.
+    /// Signs a digest deterministically, and returns the concatenation of `r`, `s` and `v`.
     pub fn sign(&self, digest: &[u8; 32]) -> Vec<u8> {
         let (pair, id) = self.0.sign_prehash_recoverable(digest);
         [&pair.to_bytes()[..], &[id.to_byte() + RECOVERY_OFFSET]].concat()
@@ -100,8 +101,10 @@ mod tests {
             key.address().to_string(),
             "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
         );
+
         let signature = key.sign(&[7; 32]);
         assert_eq!(recover(&[7; 32], &signature), Some(key.address()));
+
         let pair = Signature::from_slice(&signature[..64]).unwrap();
         let mirrored = Signature::from_scalars(pair.r(), -pair.s()).unwrap();
         assert_eq!(

@@ -1,4 +1,5 @@
-//! Reads and writes the ledger's side. A query only finds work: whatever is signed or paid comes from a proof.
+//! Reads from and writes to the ledger. Unverified queries are used only to find work: everything
+//! that is signed or paid comes from a proof.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ pub(crate) fn not_found(why: &str) -> EvmError {
     ChainError::NotFound(why.into()).into()
 }
 
-/// Returns the bridge, proven.
+/// Returns the bridge, verified by a proof.
 pub async fn bridge(chain: &ChainClient) -> Result<Bridge> {
     chain
         .latest_entry(&BRIDGE, &())
@@ -35,7 +36,7 @@ pub async fn overview(chain: &ChainClient) -> Result<Overview> {
         .await?)
 }
 
-/// Returns a gateway's vault, proven.
+/// Returns a gateway's vault, verified by a proof.
 pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault> {
     let at = Position(chain.member(gateway).await?.id.into());
     chain
@@ -44,7 +45,8 @@ pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault>
         .ok_or_else(|| not_found("the gateway has no stablecoin vault"))
 }
 
-/// Runs a query, one time in four at a random validator, so that the nearest one cannot hide work for long.
+/// Runs a query. One call in four goes to a random validator, so that the nearest validator cannot
+/// hide work for long.
 pub(crate) async fn find<Q: TypedQuery>(chain: &ChainClient, query: Q) -> Result<Q::Response> {
     let query = query.into_json();
     let [index] = wmall_runtime::random::bytes().map(usize::from);
@@ -63,6 +65,7 @@ pub(crate) async fn find<Q: TypedQuery>(chain: &ChainClient, query: Q) -> Result
         )
         .ok()
     };
+
     match tokio::time::timeout(Duration::from_secs(3), at_random).await {
         Ok(Some(found)) => Ok(found),
         _ => Ok(chain.query_as(Q::MODULE, query).await?),
@@ -87,7 +90,7 @@ pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransf
     Ok(all)
 }
 
-/// Returns once the action's success is proven.
+/// Sends an action, and waits for the proof that it succeeded.
 pub(crate) async fn submit(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<()> {
     let planner = chain.planner(key);
     match planner

@@ -8,7 +8,7 @@ use crate::abi::Value::{self, Word};
 use crate::abi::{address, encode, uint};
 use crate::key::recover;
 
-/// A message for the token.
+/// A message that the committee signs for the token contract.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
@@ -18,12 +18,12 @@ pub enum Message<'a> {
         committee: u64,
         transfer: &'a Outbound,
     },
-    /// This committee takes office by a deadline.
+    /// Hands the token over to the committee of `mandate`. Valid until the deadline.
     Handover {
         mandate: &'a Mandate,
         deadline_s: u64,
     },
-    /// The token's pause with this number ends.
+    /// Ends the token's pause with this number.
     Resume { committee: u64, pause: u64 },
 }
 
@@ -118,6 +118,7 @@ pub(crate) fn valid_signatures<'a>(
         .collect()
 }
 
+/// Concatenates a quorum of valid signatures, or returns `None` if there are too few.
 pub(crate) fn certificate(digest: &[u8; 32], mandate: &Mandate, votes: &[Vote]) -> Option<Vec<u8>> {
     Some(
         valid_signatures(digest, mandate, votes)

@@ -1,4 +1,5 @@
-//! JSON-RPC calls to one EVM node, which its user trusts. No message contains its URL, which can hold an API key.
+//! JSON-RPC calls to one trusted EVM node. Error messages omit the node's URL, which can contain an
+//! API key.
 
 use std::time::Duration;
 
@@ -44,13 +45,13 @@ pub(crate) struct Block {
 /// A successful transaction. Its block may not be final.
 #[derive(Debug, Clone)]
 pub struct Mined {
-    /// Its hash.
+    /// The transaction's hash.
     pub hash: Hex,
-    /// The number of its block.
+    /// The number of the block that contains the transaction.
     pub block: u64,
-    /// The gas that it used.
+    /// The gas used.
     pub gas: u64,
-    /// The contract that it created.
+    /// The contract that the transaction created, if any.
     pub created: Option<EvmAddress>,
     logs: Value,
 }
@@ -112,7 +113,8 @@ fn unreachable(error: reqwest::Error) -> EvmError {
 }
 
 impl Node {
-    /// Whoever can change the node's responses can forge deposits, so plain HTTP needs loopback or `allow_plain_http`.
+    /// Creates a client. Plain HTTP needs a loopback address or `allow_plain_http`, because anyone
+    /// who can alter the node's responses can forge deposits.
     pub fn new(url: &str, allow_plain_http: bool) -> Result<Self> {
         let url = reqwest::Url::parse(url.trim())
             .map_err(|why| invalid(format!("the EVM node's URL is invalid: {why}")))?;
@@ -121,6 +123,7 @@ impl Node {
             || host
                 .parse::<std::net::IpAddr>()
                 .is_ok_and(|ip| ip.is_loopback());
+
         let client = reqwest::Client::builder()
             .timeout(TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
@@ -133,6 +136,7 @@ impl Node {
                 ));
             }
         };
+
         Ok(Self {
             client: client.build().map_err(unreachable)?,
             url,
@@ -148,6 +152,7 @@ impl Node {
             .header("content-type", "application/json")
             .body(request.to_string());
         let mut response = request.send().await.map_err(unreachable)?;
+
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
             body.extend(chunk);
@@ -155,6 +160,7 @@ impl Node {
                 return Err(EvmError::Unreachable("its response exceeds 8 MiB".into()));
             }
         }
+
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         let error = &body["error"];
         match (error["code"].as_i64(), data(&error["data"])) {
@@ -220,6 +226,7 @@ impl Node {
                 tokio::time::sleep(Duration::from_secs(2)).await;
             }
         };
+
         tokio::time::timeout(Duration::from_secs(3600), wait)
             .await
             .ok()
@@ -227,6 +234,7 @@ impl Node {
             .ok_or(EvmError::NoContract)
     }
 
+    /// Calls a read-only contract function that returns `N` words.
     pub(crate) async fn view<const N: usize>(
         &self,
         contract: EvmAddress,
@@ -248,7 +256,8 @@ impl Node {
         )?)
     }
 
-    /// Returns a transaction if a block has it, or [`EvmError::Failed`].
+    /// Returns a mined transaction, or `None` if no block contains it. Fails with
+    /// [`EvmError::Failed`] if the transaction failed in its block.
     pub async fn mined(&self, hash: Hex) -> Result<Option<Mined>> {
         let receipt = self
             .request("eth_getTransactionReceipt", json!([hex(&hash.0)]))
@@ -259,6 +268,7 @@ impl Node {
         if quantity::<u8>(&receipt["status"])? != 1 {
             return Err(EvmError::Failed(hash));
         }
+
         Ok(Some(Mined {
             hash,
             block: quantity(&receipt["blockNumber"])?,

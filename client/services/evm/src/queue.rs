@@ -1,7 +1,7 @@
-//! A gateway's place in its two queues: the vault's deposits, and the ledger's payouts.
+//! A gateway's position in its two queues: the vault's deposits, and the ledger's payouts.
 //!
-//! The queues themselves are on the chains, and each item counts once there. A missing, damaged or old file therefore
-//! only makes the gateway check earlier items again.
+//! The queues themselves are on the chains, where processing an item twice has no effect. A
+//! missing, damaged or stale file therefore only makes the gateway check earlier items again.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -14,15 +14,17 @@ use crate::error::{Result, invalid};
 const FILE: &str = "queue.json";
 const MAX_OPEN: usize = 256;
 
+/// The gateway's progress through one queue.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Cursor {
     pub(crate) next: u64,
-    /// The items before `next` that are not finished. One that keeps failing does not block the others.
+    /// The unfinished items before `next`. They are tracked separately so that a failing item does
+    /// not block the others.
     pub(crate) open: BTreeSet<u64>,
 }
 
 impl Cursor {
-    /// Takes in new items of a queue of this length, and returns all open ones.
+    /// Opens the new items below `length` while there is room, and returns all open items.
     pub(crate) fn advance(&mut self, length: u64) -> BTreeSet<u64> {
         while self.next < length && self.has_room() {
             self.open.insert(self.next);
@@ -38,7 +40,8 @@ impl Cursor {
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Queue {
-    /// The ledger's chain id and the gateway. A successor chain can lack the last items, so it starts again.
+    /// The ledger's chain id and the gateway's account. If either changes, the cursors start again,
+    /// because a successor chain can lack the last items.
     owner: String,
     pub(crate) deposits: Cursor,
     pub(crate) payouts: Cursor,

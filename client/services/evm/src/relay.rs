@@ -18,9 +18,10 @@ use crate::wallet::Wallet;
 #[schemars(rename = "EvmRelayed")]
 #[non_exhaustive]
 pub struct Relayed {
-    /// The mints, handovers and resumptions that it sent.
+    /// The number of mints, handovers and resumptions that the relay sent.
     pub sent: u64,
-    /// The transfers that lack signatures, or wait for the end of a pause or a new day.
+    /// The number of transfers that lack signatures, or are waiting for a pause to end or the daily
+    /// limit to reset.
     pub waiting: u64,
     /// The first transfers that the token rejected, each with the cause.
     pub problems: Vec<String>,
@@ -39,7 +40,8 @@ pub async fn approvals(chain: &ChainClient, bridge: &Bridge, transfer: &Outbound
     }))
 }
 
-/// Sends all that a quorum has signed, or `only` one transfer. A later pass repeats what a reorganisation has undone.
+/// Sends the token everything that a quorum has signed. `only` restricts the mints to one transfer,
+/// and skips any handover. A later pass resends anything that a reorganisation has undone.
 pub async fn relay(
     chain: &ChainClient,
     wallet: &Wallet,
@@ -49,6 +51,7 @@ pub async fn relay(
     let token = TokenContract::open(&wallet.node, &bridge.token).await?;
     let mut status = token.status(At::Latest).await?;
     let mut done = Relayed::default();
+
     let Some(mandate) = bridge
         .mandate
         .as_ref()
@@ -56,6 +59,7 @@ pub async fn relay(
     else {
         return Ok(done);
     };
+
     let committee = mandate.number;
     let digest = |message: Message<'_>| message.digest(bridge.ledger, &bridge.token);
     let deadline_s = bridge.handover_deadline_s();
@@ -75,13 +79,14 @@ pub async fn relay(
                 &votes,
             )
         }) {
-            // The new committee signs everything else again.
+            // Stop after a handover, because the new committee must sign everything else again.
             return token
                 .hand_over(wallet, next, deadline_s, old, new)
                 .await
                 .map(|_| Relayed { sent: 1, ..done });
         }
     }
+
     if status.is_paused {
         let message = digest(Message::Resume {
             committee,
@@ -95,6 +100,7 @@ pub async fn relay(
             done.sent += 1;
         }
     }
+
     let is_open = !status.is_paused && bridge.open_mandate().is_some();
     let mut problems = Problems::default();
     for OpenTransfer {
@@ -106,6 +112,7 @@ pub async fn relay(
         {
             continue;
         }
+
         let message = digest(Message::Mint {
             committee,
             transfer,
@@ -117,6 +124,7 @@ pub async fn relay(
             done.waiting += 1;
             continue;
         };
+
         match token.mint(wallet, transfer, signatures).await {
             Ok(_) => done.sent += 1,
             Err(EvmError::Reverted(Revert::Expired)) => {}
@@ -129,6 +137,7 @@ pub async fn relay(
             Err(why) => return Err(why),
         }
     }
+
     Ok(Relayed {
         problems: problems.0,
         ..done

@@ -16,7 +16,7 @@ use crate::node::{At, Block};
 use crate::token::{TokenContract, TokenStatus};
 use crate::wallet::Wallet;
 
-/// A generous bound of the gas for a pause.
+/// A generous upper bound on the gas needed to pause the token.
 const PAUSE_GAS: u128 = 200_000;
 const PAUSE_ATTEMPTS: u32 = 10;
 
@@ -74,6 +74,8 @@ impl Signer<'_> {
         submit(self.chain, self.key, Act::Attest(all).body()).await
     }
 
+    /// Endorses the handover to the next committee, or attests that the token has installed that
+    /// committee.
     async fn succession(
         &self,
         View { bridge, status, .. }: &View<'_>,
@@ -82,6 +84,7 @@ impl Signer<'_> {
         let Some(next) = &bridge.next else {
             return Ok(());
         };
+
         if bridge.mandate.is_none() {
             let deployed = TokenContract::deployed(
                 &self.wallet.node,
@@ -94,6 +97,7 @@ impl Signer<'_> {
                 return Err(invalid("the token is not a new one from this deployment"));
             }
         }
+
         let attestation = if status.mandate.0 != mandate_hash(bridge.ledger, next) {
             let signature = self.sign(
                 bridge,
@@ -102,7 +106,8 @@ impl Signer<'_> {
                     deadline_s: bridge.handover_deadline_s(),
                 },
             );
-            // A worthless endorsement would keep the council from correcting the appointment.
+            // Endorse only with the EVM key that the mandate lists. An unusable endorsement would
+            // prevent the council from correcting the appointment.
             self.unless_voted(Attestation::Endorse { signature }, own)
                 .await?
                 .filter(|_| own.signers.contains(&self.signatory()))
@@ -118,9 +123,11 @@ impl Signer<'_> {
         } else {
             None
         };
+
         self.attest(Vec::from_iter(attestation)).await
     }
 
+    /// Attests that each open transfer is minted or expired, or else approves it.
     async fn transfers(
         &self,
         View {
@@ -163,6 +170,8 @@ impl Signer<'_> {
                     ),
                 }
             };
+
+            // The list of transfers is unverified, so check the transfer against a proof.
             if !self.has_voted(votes, &attestation, mandate)
                 && transfer.progress == Progress::Open
                 && self.chain.table_entry(&TRANSFERS, &id).await? == Some(*transfer)
@@ -173,6 +182,7 @@ impl Signer<'_> {
                 break;
             }
         }
+
         self.attest(all).await
     }
 
@@ -206,6 +216,7 @@ impl Signer<'_> {
             "this signer cannot pause the token",
             self.wallet.check_funds(PAUSE_GAS * block.base_fee).await,
         );
+
         let latest = token.status(At::Latest).await?;
         let checks = [
             (
@@ -232,7 +243,8 @@ impl Signer<'_> {
         Ok(())
     }
 
-    /// Returns the number of the finalized block.
+    /// Submits the missing attestations and checks the bridge's health. Returns the number of the
+    /// finalized block.
     pub(crate) async fn pass(&self, problems: &mut Problems) -> Result<u64> {
         // The ledger is read second, so that it has every transfer that the block has minted.
         let block = self.wallet.node.block("finalized").await?;
@@ -244,11 +256,13 @@ impl Signer<'_> {
             token,
             block,
         };
+
         let own = view
             .bridge
             .mandates()
             .find(|mandate| mandate.has(&self.key.account()));
         let own = own.ok_or_else(|| invalid("this signer's account is not on the committee"))?;
+
         problems.note("the next committee", self.succession(&view, own).await);
         if let unbacked @ 1.. = view.status.unbacked(&view.bridge) {
             let amount = show_trimmed(unbacked, WMALL_DECIMALS);
@@ -259,6 +273,7 @@ impl Signer<'_> {
             problems.note("transfers", self.transfers(&view, own).await);
             problems.note("burns", self.burns(&view, own).await);
         }
+
         self.diagnose(&view, problems)
             .await
             .map(|()| view.block.number)
@@ -284,7 +299,8 @@ impl Signer<'_> {
         token.pause(self.wallet).await.map(drop)
     }
 
-    /// Votes to end the current pause of both sides. Once a quorum has, a relay resumes the token.
+    /// Votes to end the current pause on both chains. Once a quorum has voted, a relay resumes the
+    /// token.
     pub async fn resume(&self) -> Result<()> {
         let bridge = bridge(self.chain).await?;
         let status = TokenContract::open(&self.wallet.node, &bridge.token)
@@ -294,6 +310,7 @@ impl Signer<'_> {
         if !status.is_paused && bridge.paused_by.is_none() {
             return Err(invalid("no signer has paused the bridge"));
         }
+
         let signature = self.sign(
             &bridge,
             Message::Resume {

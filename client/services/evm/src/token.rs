@@ -24,7 +24,7 @@ pub struct TokenContract<'a> {
 #[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct TokenStatus {
-    /// The number of its committee.
+    /// The sequence number of the token's committee.
     pub committee: u64,
     /// The hash of that committee and its limits.
     pub mandate: Hex,
@@ -37,13 +37,14 @@ pub struct TokenStatus {
     /// The sum of all mints.
     #[serde(with = "Decimal")]
     pub minted: u64,
-    /// The tokens that exist.
+    /// The total supply.
     #[serde(with = "Decimal")]
     pub supply: u64,
 }
 
 impl TokenStatus {
-    /// Returns the units that were minted without WMALL on the ledger. Read the ledger after the token.
+    /// Returns the minted units that no WMALL on the ledger backs. `bridge` must have been read
+    /// after this status.
     pub fn unbacked(&self, bridge: &Bridge) -> u64 {
         self.minted
             .saturating_sub(bridge.minted.saturating_add(bridge.pending))
@@ -77,13 +78,15 @@ impl<'a> TokenContract<'a> {
         })
     }
 
-    /// Creates a token with its first committee, and returns the hash for [`Self::deployed`].
+    /// Creates a token with its first committee, and returns the transaction hash for
+    /// [`Self::deployed`].
     pub async fn deploy(wallet: &Wallet, ledger: [u8; 32], mandate: &Mandate) -> Result<Hex> {
         Ok(wallet.send(None, creation(ledger, mandate)).await?.hash)
     }
 
-    /// Returns the token that a transaction has created, if it has this release's code and this committee. The code at the
-    /// address would not suffice, because another constructor could have planted balances.
+    /// Returns the token that a transaction created, after checking that the transaction used this
+    /// release's code and this committee. Checking the code at the address would not suffice,
+    /// because another constructor could have planted balances.
     pub async fn deployed(
         node: &Node,
         hash: Hex,
@@ -100,6 +103,7 @@ impl<'a> TokenContract<'a> {
                 "the token was deployed with other code, signers or limits, or for another ledger",
             ));
         }
+
         Ok(Token {
             evm_chain: node.chain_id().await?,
             address,
@@ -149,7 +153,7 @@ impl<'a> TokenContract<'a> {
     }
 
     async fn send(&self, wallet: &Wallet, function: &str, arguments: &[Value]) -> Result<Mined> {
-        // A call of an address without code would succeed.
+        // Check that the contract exists, because a call to an address without code would succeed.
         self.status(At::Latest).await?;
         wallet
             .send(Some(self.address), call(function, arguments))

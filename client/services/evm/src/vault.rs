@@ -25,7 +25,7 @@ pub struct VaultContract<'a> {
 pub struct VaultTerms {
     /// The stablecoin.
     pub coin: EvmAddress,
-    /// The coins for one POINT, such as `0.14`.
+    /// The price of one POINT in the stablecoin, such as `0.14`.
     pub price: String,
     /// The account that can take the coins out, and replace the daemon's key.
     pub owner: EvmAddress,
@@ -43,9 +43,9 @@ pub struct VaultStatus {
     pub gateway: AccountId,
     /// The stablecoin.
     pub coin: EvmAddress,
-    /// The coins for one POINT.
+    /// The price of one POINT in the stablecoin.
     pub price: String,
-    /// The coin's smallest units for a unit of POINT.
+    /// The stablecoin's base units per base unit of POINT.
     #[serde(with = "Decimal")]
     pub rate: u64,
     /// The EVM address from which the gateway's daemon pays withdrawals.
@@ -58,12 +58,13 @@ pub struct VaultStatus {
     pub minimum: u64,
     /// The number of deposits so far.
     pub deposits: u64,
-    /// The worth of its coins.
+    /// The value of the coins in the vault.
     #[serde(with = "Decimal")]
     pub balance: u64,
 }
 
-/// Returns the id under which a vault pays a withdrawal. Unlike the withdrawal's number, it holds on a successor chain.
+/// Returns the id under which a vault pays a withdrawal. Unlike the withdrawal's number, the id
+/// stays the same on a successor chain.
 pub fn payout_id(holder: &AccountId, units: u64, reference: &str) -> Hex {
     Hex(keccak(
         &[&holder.0[..], &units.to_be_bytes(), reference.as_bytes()].concat(),
@@ -77,7 +78,8 @@ pub(crate) fn pay_call(id: Hex, to: EvmAddress, units: u64) -> Vec<u8> {
     )
 }
 
-/// Returns the decimals of a price that makes each unit of POINT a whole number of the coin's units.
+/// Returns how many decimals a price may have, so that each base unit of POINT is a whole number of
+/// the coin's base units.
 async fn price_decimals(node: &Node, coin: EvmAddress) -> Result<u8> {
     match node
         .view(coin, call("decimals()", &[]), At::Latest)
@@ -95,6 +97,7 @@ impl VaultStatus {
         if (self.minimum..=self.daily_limit).contains(&units) {
             return Ok(());
         }
+
         let [least, most] =
             [self.minimum, self.daily_limit].map(|units| show_trimmed(units, POINT_DECIMALS));
         Err(invalid(format!(
@@ -136,10 +139,12 @@ impl<'a> VaultContract<'a> {
         if owner == wallet.key.address() {
             return Err(invalid("the vault's owner must not be the daemon's key"));
         }
+
         let decimals = price_decimals(&wallet.node, coin).await?;
         let rate = parse_amount(&terms.price, decimals);
         let rate =
             rate.map_err(|why| invalid(format!("the price does not fit this coin: {why}")))?;
+
         let arguments = encode(&[
             Word(gateway.0),
             address(coin),
@@ -153,6 +158,7 @@ impl<'a> VaultContract<'a> {
             &arguments,
         ]
         .concat();
+
         Ok((
             wallet.send(None, code).await?,
             VaultQuote {
@@ -217,10 +223,12 @@ impl<'a> VaultContract<'a> {
         mined.number_in(self.address, "Deposited(uint256,bytes32,uint64)")
     }
 
-    /// Approves and deposits the wallet's coins, for `units` of POINT to an account of the ledger.
+    /// Approves and deposits the wallet's coins, to buy `units` of POINT for the ledger account
+    /// `to`.
     pub async fn deposit(&self, wallet: &Wallet, to: AccountId, units: u64) -> Result<Mined> {
         let status = self.status(At::Latest).await?;
         status.check(units)?;
+
         let amount = u128::from(units) * u128::from(status.rate);
         let own = || address(wallet.key.address());
         let [balance] = self
@@ -234,6 +242,7 @@ impl<'a> VaultContract<'a> {
         if balance[..] < encode(&[uint(amount)])[..] {
             return Err(EvmError::Reverted(Revert::Underfunded));
         }
+
         let approve = |amount: u128| {
             wallet.send(
                 Some(status.coin),
@@ -247,11 +256,12 @@ impl<'a> VaultContract<'a> {
             "allowance(address,address)",
             &[own(), address(self.address)],
         );
-        // Some coins change an allowance only from zero.
+        // Some coins require an allowance to be reset to zero before it is changed.
         if self.node.view(status.coin, allowance, At::Latest).await? != [[0; 32]] {
             approve(0).await?;
         }
         approve(amount).await?;
+
         wallet
             .send(
                 Some(self.address),

@@ -1,5 +1,5 @@
-//! Sends EIP-1559 transactions one at a time. A stuck one is replaced with higher fees under the same nonce, so at most
-//! one version executes.
+//! Sends EIP-1559 transactions one at a time. A stuck transaction is resent with higher fees and
+//! the same nonce, so at most one version executes.
 
 use std::time::{Duration, Instant};
 
@@ -19,17 +19,18 @@ const POLL: Duration = Duration::from_millis(500);
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Wallet {
-    /// The node that gets them.
+    /// The node that transactions are sent to.
     pub node: Node,
-    /// The key that signs them and pays for gas.
+    /// The key that signs transactions and pays for gas.
     pub key: EvmKey,
     /// The highest price of gas.
     pub max_fee_gwei: u64,
-    /// The wait before the fees are raised.
+    /// How long to wait before raising the fees of a pending transaction.
     pub patience: Duration,
-    /// The wait before a transaction is [in doubt](EvmError::InDoubt).
+    /// How long to wait before reporting a transaction as [in doubt](EvmError::InDoubt).
     pub timeout: Duration,
-    /// Whether a new transaction replaces the key's pending one. A daemon can repeat all that it sends.
+    /// Whether a new transaction replaces the key's pending transaction. This is safe for a daemon,
+    /// which can resend all its work.
     pub replaces_pending: bool,
 }
 
@@ -58,11 +59,13 @@ impl Draft {
             &&self.data[..],
             &no_accesses,
         ];
+
         let typed = |signature: &[&dyn Encodable]| {
             let mut bytes = vec![2];
             encode_list::<_, dyn Encodable>(&[&fields, signature].concat(), &mut bytes);
             bytes
         };
+
         let signature = key.sign(&keccak(&typed(&[])));
         // RLP writes integers without leading zeros.
         let [r, s] = [&signature[..32], &signature[32..64]]
@@ -75,7 +78,7 @@ impl Draft {
 enum NonceUse {
     /// No block has used the nonce yet.
     Unused,
-    /// One of the transaction's versions has used it.
+    /// A version of the transaction has used the nonce.
     Mined(Mined),
     /// The nonce is used, but the node shows none of the versions in a block.
     UsedByUnknown,
@@ -85,7 +88,7 @@ impl Wallet {
     /// The default of `max_fee_gwei`.
     pub const MAX_FEE_GWEI: u64 = 200;
 
-    /// Returns a wallet for a person's commands.
+    /// Creates a wallet with the defaults for interactive commands.
     pub fn new(node: Node, key: EvmKey) -> Self {
         Self {
             node,
@@ -131,18 +134,22 @@ impl Wallet {
             .await?;
         let call = json!([{ "from": self.key.address(), "to": to, "data": hex(&data) }, "latest"]);
         let gas = u64::from(self.node.number::<u32>("eth_estimateGas", call).await?) * 5 / 4;
+
         let base_fee = self.node.block("latest").await?.base_fee;
         if base_fee > self.cap() {
             return Err(EvmError::TooExpensive(base_fee / GWEI));
         }
+
         let tip = self.cap().min(
             self.node
                 .number("eth_maxPriorityFeePerGas", json!([]))
                 .await?,
         );
-        // Half of the way to the limit stays free for replacements.
+        // Add at most half of the gap between the base fee and the cap, to leave room for
+        // replacements.
         let max_fee = (base_fee + base_fee.min((self.cap() - base_fee) / 2) + tip).min(self.cap());
         self.check_funds(max_fee * u128::from(gas)).await?;
+
         Ok(Draft {
             chain: self.node.chain_id().await?,
             nonce,
@@ -154,12 +161,14 @@ impl Wallet {
         })
     }
 
-    /// Nodes accept a replacement whose two fees are a tenth higher. Returns false if that exceeds the limit.
+    /// Raises the fees for a replacement. Nodes require both fees to rise by 10%, so this returns
+    /// false if the cap leaves no room for that.
     async fn raise(&self, draft: &mut Draft) -> bool {
         let raised = |fee: u128| fee + fee / 4 + 1;
         if draft.max_fee + draft.max_fee / 10 >= self.cap() {
             return false;
         }
+
         let base_fee = self
             .node
             .block("latest")
@@ -177,6 +186,7 @@ impl Wallet {
         if self.nonce("latest").await? <= nonce {
             return Ok(NonceUse::Unused);
         }
+
         for hash in versions.iter().rev() {
             if let Some(mined) = self.node.mined(*hash).await? {
                 return Ok(NonceUse::Mined(mined));
@@ -185,12 +195,14 @@ impl Wallet {
         Ok(NonceUse::UsedByUnknown)
     }
 
-    /// Sends a call, or without `to` creates a contract, and waits until a block has it.
+    /// Sends a call, or creates a contract if `to` is `None`, and waits until the transaction is
+    /// mined.
     pub async fn send(&self, to: Option<EvmAddress>, data: Vec<u8>) -> Result<Mined> {
         let mut draft = self.draft(to, data).await?;
         let nonce = draft.nonce;
         let started = Instant::now();
         let mut versions = Vec::new();
+
         loop {
             let signed = draft.signed(&self.key);
             match self
@@ -211,6 +223,7 @@ impl Wallet {
                 // Without a response, the node may still have the transaction.
                 _ => versions.push(Hex(keccak(&signed))),
             }
+
             let in_doubt = EvmError::InDoubt {
                 hash: Hex(keccak(&signed)),
                 nonce,
@@ -225,6 +238,7 @@ impl Wallet {
                     _ => tokio::time::sleep(POLL).await,
                 }
             }
+
             self.raise(&mut draft).await;
         }
     }

@@ -1,4 +1,5 @@
-//! The objects of the mailbox service in its bucket. The service has no other state, so several can share a bucket.
+//! Stores the mailbox service's objects in a bucket. The service has no other state, so several
+//! instances can share the bucket.
 
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ pub const MESSAGES_PREFIX: &str = "messages/";
 const PAGE: u32 = 50;
 const MAX_OBJECT: u64 = 1 << 20;
 const ATTEMPTS: usize = 12;
-/// A message has up to five copies, and can start two counters.
+/// The most objects that one message creates: five copies and two quota counters.
 const OBJECTS_PER_MESSAGE: usize = 7;
 
 /// A list of an account's messages.
@@ -48,7 +49,8 @@ impl Folder {
         }
     }
 
-    /// Names sort with the newest message first.
+    /// Returns the object name of a message in this folder. The time is inverted so that the newest
+    /// message sorts first.
     pub(crate) fn name(self, owner: &AccountId, envelope: &Envelope) -> String {
         format!(
             "{}{:016x}-{}",
@@ -75,10 +77,12 @@ fn disclosed_id(name: &ObjectName) -> Option<&str> {
     after_time.split_once('-').map(|(id, _)| id)
 }
 
+/// The messages, contacts and quota counters of all accounts.
 pub(crate) struct Boxes {
     pub(crate) store: Client,
     pub(crate) bucket: BucketName,
-    /// Updates of one object wait for each other here, and so conflict only with other services.
+    /// Striped locks that serialise the updates of an object, so that they conflict only with other
+    /// instances of the service.
     locks: [Mutex<()>; 256],
 }
 
@@ -103,7 +107,8 @@ impl Boxes {
         }
     }
 
-    /// Returns how long the bucket keeps a message, if it deletes messages for good and keeps everything else.
+    /// Returns how long the bucket keeps a message. Fails unless the bucket deletes expired
+    /// messages permanently and expires nothing else.
     pub(crate) async fn lifetime_ms(&self) -> Result<u64> {
         let bucket = &self.bucket;
         let store = &self.store;
@@ -112,6 +117,7 @@ impl Boxes {
             store.lifecycle(bucket.clone()),
             store.versioning(bucket.clone())
         )?;
+
         rules.retain(|rule| rule.action == Action::Expire);
         let is_final = !versioning.keeps_deleted(&found.rules);
         let keeps_contacts = rules
@@ -122,6 +128,7 @@ impl Boxes {
             .iter()
             .filter(|rule| rule.objects.prefix == MESSAGES_PREFIX)
             .map(|rule| rule.objects.older_than_ms);
+
         ages.min().filter(|_| is_final && keeps_contacts).ok_or_else(|| {
             let hint = format!(
                 "its operator gives it no undelete period, retention, versioning or other expiry, and runs `wmall bucket \
@@ -131,14 +138,17 @@ impl Boxes {
         })
     }
 
-    /// Writes as many objects as a message does, and removes them. Any that a crash leaves expire.
+    /// Checks that the bucket is usable, by writing and removing as many objects as a message
+    /// needs. Objects left by a crash expire like messages.
     pub(crate) async fn probe(&self) -> Result<()> {
         self.lifetime_ms().await?;
+
         let id = u64::from_le_bytes(random::bytes());
         let content = format!("{id:MAX_TEXT$}");
         let names = Vec::from_iter(
             (0..OBJECTS_PER_MESSAGE).map(|at| format!("{MESSAGES_PREFIX}probes/{id}-{at}")),
         );
+
         let written = join_all(
             names
                 .iter()
@@ -146,6 +156,7 @@ impl Boxes {
         )
         .await;
         let removed = join_all(names.iter().map(|name| self.remove(name))).await;
+
         written
             .into_iter()
             .map(|result| result.map(drop))
@@ -174,7 +185,7 @@ impl Boxes {
         ))
     }
 
-    /// Returns false if the condition does not hold.
+    /// Writes `value` as JSON. Returns false if the condition does not hold.
     pub(crate) async fn write(
         &self,
         name: &str,
@@ -199,6 +210,7 @@ impl Boxes {
         }
     }
 
+    /// Applies `change` to an object with compare-and-swap, and retries on conflicts.
     async fn update<T: Default + Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -207,11 +219,13 @@ impl Boxes {
         let _turn = self.locks[usize::from(blake3::hash(name.as_bytes()).as_bytes()[0])]
             .lock()
             .await;
+
         for _ in 0..ATTEMPTS {
             let (value, condition) = self.read::<T>(name).await?;
             let mut value = value.unwrap_or_default();
             change(&mut value)?;
-            // Two writers that store equal content would both succeed.
+
+            // Add a nonce, because two writers that stored equal content would both succeed.
             let mut unique = serde_json::json!(value);
             unique["nonce"] = u64::from_le_bytes(random::bytes()).into();
             if self.write(name, &unique, condition).await? {
@@ -219,6 +233,7 @@ impl Boxes {
             }
             tokio::time::sleep(Duration::from_millis(random::bytes::<1>()[0].into())).await;
         }
+
         Err(error(
             MailCode::Busy,
             "too many calls of this account are in progress",
@@ -261,6 +276,7 @@ impl Boxes {
             contacts.set(other, relation)
         })
         .await?;
+
         let marker = format!("followers/{other}/{owner}");
         if relation == Relation::Follow {
             return self.write(&marker, owner, Condition::None).await.map(drop);
@@ -298,7 +314,8 @@ impl Boxes {
             .collect())
     }
 
-    /// Leaves out the messages that have expired, but that the store has not deleted yet.
+    /// Returns a page of a folder's messages. Omits expired messages that the store has not deleted
+    /// yet.
     pub(crate) async fn list(
         &self,
         owner: &AccountId,
@@ -314,7 +331,9 @@ impl Boxes {
             .store
             .list(self.bucket.clone(), prefix.clone(), after, PAGE)
             .await?;
-        // Clients merge the disclosures of a message only within a page, so a page must not end among them.
+
+        // Clients merge the disclosed copies of a message only within a page, so do not split those
+        // copies across pages.
         let last_disclosed = entries
             .last()
             .filter(|_| has_more)
@@ -326,10 +345,12 @@ impl Boxes {
         {
             entries.truncate(end + 1);
         }
+
         let last = entries.last().filter(|_| has_more);
         let next = last
             .and_then(|last| last.name.as_str().strip_prefix(&prefix))
             .map(Into::into);
+
         let current = entries
             .iter()
             .filter(|entry| entry.record.modified_ms > oldest_ms);

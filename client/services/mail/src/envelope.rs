@@ -22,15 +22,15 @@ const MAX_COPIES: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sealed(#[serde(with = "Base64")] pub(crate) Vec<u8>);
 
-/// What the service sees of a message.
+/// The unencrypted part of a message, which the service can read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
     pub(crate) chain: Hex,
     pub(crate) from: AccountId,
     pub(crate) to: AccountId,
-    /// `from` itself, or one of its staff.
+    /// The account that wrote the message: `from` itself, or one of its staff.
     pub(crate) author: AccountId,
-    /// 0 outside the thread of an order.
+    /// The order's number, or 0 if the message is not about an order.
     pub(crate) order: u64,
     pub(crate) sent_ms: u64,
 }
@@ -66,6 +66,7 @@ impl Envelope {
                 &hint,
             ));
         }
+
         let salted = [&random::bytes::<SALT>(), text.as_bytes()].concat();
         let digest = Hex(blake3::hash(&salted).into());
         let mut this = Self {
@@ -76,6 +77,7 @@ impl Envelope {
             copies: Vec::new(),
         };
         this.signature = key.signer().sign(&this.id().0).into();
+
         this.with_readers(&salted, readers)
             .ok_or_else(|| invalid("the recipient's reader key is invalid"))
     }
@@ -128,6 +130,8 @@ impl Envelope {
                 .is_ok_and(|signature| Zip215.check(&self.key.0, &self.id().0, &signature))
     }
 
+    /// Returns the salt and the text from the first copy that one of `keys` decrypts and that
+    /// matches the digest.
     fn salted(&self, keys: &[ReaderKey]) -> Option<Vec<u8>> {
         let id = self.is_valid().then(|| self.id().0)?;
         let mut opened = keys.iter().flat_map(|key| {
@@ -166,6 +170,7 @@ mod tests {
             sent_ms: 9,
         };
         let seal = |text: &str| Envelope::seal(header.clone(), text, &key, &[shop[0].id()]);
+
         let sealed = seal(" 杯子\r\n碎了\n").unwrap();
         assert_eq!(
             [sealed.open(&shop), sealed.open(&arbiter)],
@@ -187,6 +192,7 @@ mod tests {
                 .open(&arbiter),
             None
         );
+
         let rehashed = Envelope {
             digest: Hex(blake3::hash(&lie).into()),
             ..sealed.clone()
@@ -198,6 +204,7 @@ mod tests {
                 .open(&arbiter),
             None
         );
+
         assert!(
             !Envelope {
                 header: Header {
@@ -208,6 +215,7 @@ mod tests {
             }
             .is_valid()
         );
+
         assert!(seal(&"x".repeat(MAX_TEXT)).unwrap().is_valid());
         assert!(seal(&"x".repeat(MAX_TEXT + 1)).is_err() && seal(" ").is_err());
     }

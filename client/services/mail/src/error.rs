@@ -58,11 +58,11 @@ mail_codes! {
 #[error("{reason}")]
 #[non_exhaustive]
 pub struct MailError {
-    /// What programs match on. docs/design/messages.md lists the codes.
+    /// The machine-readable error code. docs/design/messages.md lists the codes.
     pub code: String,
     /// The cause.
     pub reason: String,
-    /// What to try.
+    /// A suggested remedy.
     pub hint: String,
 }
 

@@ -19,30 +19,32 @@ use crate::error::{MailCode, MailError, Result, error};
 use crate::protocol::{Call, Contacts, Page, Relation, Thread};
 use crate::remote::ServiceUrl;
 
-/// A session lasts five minutes.
+/// The age at which a session is renewed. A session expires after five minutes.
 const RENEW: Duration = Duration::from_secs(240);
 /// Maximum number of pages in a disclosure.
 const MAX_PAGES: usize = 200;
 
-/// A message, opened.
+/// A decrypted message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Letter {
-    /// Its id.
+    /// The message's id.
     pub id: Hex,
     /// The sender.
     pub from: AccountId,
     /// The recipient.
     pub to: AccountId,
-    /// The sender itself, or the member of its staff that wrote.
+    /// The account that wrote the message: the sender itself, or one of its staff.
     pub author: AccountId,
-    /// The order to whose thread it belongs.
+    /// The order that the message is about, if any.
     pub order: Option<u64>,
-    /// When it was sent, in milliseconds since the Unix epoch.
+    /// When the message was sent, in milliseconds since the Unix epoch.
     pub sent_ms: u64,
-    /// Null if it was sealed to a key that the reader does not have. It can contain control characters.
+    /// The text, which can contain control characters. Null if it was sealed to a key that the
+    /// reader does not have.
     pub text: Option<String>,
-    /// Whether its key still signs for the sender. If not, the key was replaced, or the message is forged.
+    /// Whether the message's key signs for the sender, or did so when the message was sent. If not,
+    /// the key was replaced, or the message is forged.
     pub is_verified: bool,
 }
 
@@ -52,7 +54,7 @@ pub struct Letter {
 pub struct Letters {
     /// The messages.
     pub letters: Vec<Letter>,
-    /// Where the list continues.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<String>,
 }
 
@@ -86,7 +88,7 @@ fn no_reader() -> MailError {
 }
 
 impl<'a> Mailbox<'a> {
-    /// Opens the mailbox of the key's account. It signs in with its first call.
+    /// Opens the mailbox of the key's account. Sign-in happens on the first call.
     pub fn new(service: &'a ServiceUrl, chain: &'a ChainClient, key: &'a KeyFile) -> Self {
         let mut keys = Vec::from_iter(key.lineage().map(|key| ReaderKey::of_account(&key)));
         keys.extend(AddressSecret::all_of(key).iter().map(ReaderKey::of_shop));
@@ -100,7 +102,8 @@ impl<'a> Mailbox<'a> {
         }
     }
 
-    /// Acts as the staff of a shop, in the threads of its orders. Reading them needs the shop's address secret.
+    /// Makes the mailbox act as a shop's staff, in the threads of the shop's orders. Reading those
+    /// threads needs the shop's address secret.
     #[must_use]
     pub fn for_shop(mut self, merchant: AccountId, secret: Option<&AddressSecret>) -> Self {
         self.account = merchant;
@@ -124,6 +127,7 @@ impl<'a> Mailbox<'a> {
         {
             return Ok(token.clone());
         }
+
         let config = self.service.config().await?;
         if config.chain.0 != self.chain.genesis().id().0.0 {
             return Err(error(
@@ -132,6 +136,7 @@ impl<'a> Mailbox<'a> {
                 "check its URL",
             ));
         }
+
         Ok(session
             .insert((
                 self.service.sign_in(&config, self.key).await?,
@@ -141,7 +146,8 @@ impl<'a> Mailbox<'a> {
             .clone())
     }
 
-    /// Every call can be repeated. A restarted service has forgotten the session.
+    /// Makes a call, and retries once with a new session after a temporary error or a denial,
+    /// because a restarted service has lost its sessions. Every call is safe to repeat.
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T> {
         match self.service.call(&self.token().await?, &call).await {
             Err(failed) if failed.is_temporary() || failed.kind() == Some(MailCode::Denied) => {
@@ -172,6 +178,7 @@ impl<'a> Mailbox<'a> {
             order: 0,
             sent_ms: config.time_ms,
         };
+
         let mut readers = vec![ReaderKey::of_account(self.key).id()];
         let mut others = Vec::new();
         match thread {
@@ -188,6 +195,7 @@ impl<'a> Mailbox<'a> {
                     .latest_entry(&SHOPS, &merchant)
                     .await?
                     .and_then(|shop| ReaderId::new(shop.terms.address_key));
+
                 header.order = id;
                 [header.from, header.to] = if author == buyer {
                     [buyer, merchant]
@@ -204,12 +212,14 @@ impl<'a> Mailbox<'a> {
                 readers.extend(of_shop);
             }
         }
+
         for other in others {
             if other == author {
                 continue;
             }
             readers.push(self.reader(&other).await?.ok_or_else(no_reader)?);
         }
+
         Envelope::seal(header, text, self.key, &readers)
     }
 
@@ -235,7 +245,9 @@ impl<'a> Mailbox<'a> {
                 after,
             })
             .await?;
-        // The service must not move a message into another thread, least of all into one that is being disclosed.
+
+        // The service is not trusted to list the right thread. A misplaced message could otherwise
+        // be disclosed to an arbiter.
         page.envelopes
             .retain(|Envelope { header, .. }| match thread {
                 Some(Thread::Order(id)) => header.order == id,
@@ -252,9 +264,11 @@ impl<'a> Mailbox<'a> {
         Ok(page)
     }
 
-    /// Returns up to 50 messages of a thread, or of all threads, after the `next` of the previous page.
+    /// Returns up to 50 messages of one thread, or of all threads. Pass the previous page's `next`
+    /// as `after` to continue.
     pub async fn read(&self, thread: Option<Thread>, after: Option<String>) -> Result<Letters> {
         let Page { envelopes, next } = self.page(thread, after).await?;
+
         let mut signers = BTreeMap::new();
         let mut letters = Vec::<Letter>::new();
         for envelope in envelopes {
@@ -267,6 +281,7 @@ impl<'a> Mailbox<'a> {
                 ..
             } = envelope.header;
             let id = envelope.id();
+
             let signer = (from, author, envelope.key.0);
             let is_verified = match signers.get(&signer) {
                 Some(known) => *known,
@@ -285,7 +300,7 @@ impl<'a> Mailbox<'a> {
                 is_verified && envelope.header.chain.0 == self.chain.genesis().id().0.0;
             let is_verified = is_current || self.was_signed(&envelope).await?;
 
-            // An arbiter can get a message from both parties.
+            // Merge duplicates: both parties can disclose the same message to an arbiter.
             let text = letters
                 .pop_if(|last| last.id == id)
                 .and_then(|last| last.text)
@@ -301,6 +316,7 @@ impl<'a> Mailbox<'a> {
                 is_verified,
             });
         }
+
         Ok(Letters { letters, next })
     }
 
@@ -324,10 +340,11 @@ impl<'a> Mailbox<'a> {
         Ok(was_signed && self.chain.lineage().await?.contains(&chain.0))
     }
 
-    /// Lets an arbiter read the messages that a disputed order has so far, and returns their number. It skips those that
-    /// this mailbox cannot open.
+    /// Discloses the existing messages of a disputed order to an arbiter, and returns how many were
+    /// disclosed. Skips messages that this mailbox cannot open.
     pub async fn disclose(&self, order: u64, arbiter: AccountId) -> Result<u64> {
         let reader = self.reader(&arbiter).await?.ok_or_else(no_reader)?;
+
         let mut count = 0;
         let mut after = None;
         for _ in 0..MAX_PAGES {
@@ -347,6 +364,7 @@ impl<'a> Mailbox<'a> {
             let Some(next) = next else { break };
             after = Some(next);
         }
+
         Ok(count)
     }
 
@@ -360,7 +378,7 @@ impl<'a> Mailbox<'a> {
         self.call(Call::Relate { other, relation }).await
     }
 
-    /// Returns up to 1,000 followers, after an account.
+    /// Returns up to 1,000 followers, starting after the account `after`.
     pub async fn followers(&self, after: Option<AccountId>) -> Result<Vec<AccountId>> {
         self.call(Call::Followers { after }).await
     }

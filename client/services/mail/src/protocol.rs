@@ -23,9 +23,9 @@ pub enum Thread {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Relation {
-    /// It accepts them.
+    /// The messages are accepted.
     Follow,
-    /// It rejects them.
+    /// The messages are rejected.
     Block,
     /// The default rules apply.
     Neutral,
@@ -35,9 +35,9 @@ pub enum Relation {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Contacts {
-    /// These may write to it.
+    /// The followed accounts, which may send messages to the owner.
     pub following: BTreeSet<AccountId>,
-    /// These may not.
+    /// The blocked accounts, whose messages are rejected.
     pub blocked: BTreeSet<AccountId>,
 }
 
@@ -47,7 +47,8 @@ pub(crate) struct Page {
     pub(crate) next: Option<String>,
 }
 
-/// The body of a request to `/app/mail`. `account` is the caller's own, or the shop that it works for.
+/// The body of a request to `/app/mail`. `account` is the caller's own account, or the shop that
+/// the caller works for.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -84,6 +85,7 @@ pub enum Call {
     },
     /// Returns the sealed address of an order to one of its parties, or null.
     Address { order: u64 },
-    /// Deletes it, once the order is shipped or finished. Returns whether it was stored.
+    /// Deletes an order's sealed address, once the order is shipped or finished. Returns whether
+    /// the address existed.
     ForgetAddress { order: u64 },
 }

@@ -24,6 +24,7 @@ pub struct ServiceUrl {
     http: reqwest::Client,
 }
 
+/// The response of `/app/config`: the service's chain and clock, and the values needed to sign in.
 #[derive(Deserialize)]
 pub(crate) struct Config {
     pub(crate) chain: Hex,
@@ -43,6 +44,7 @@ impl FromStr for ServiceUrl {
             || host
                 .parse::<std::net::IpAddr>()
                 .is_ok_and(|ip| ip.is_loopback());
+
         let http = reqwest::Client::builder()
             .timeout(TIMEOUT)
             .redirect(reqwest::redirect::Policy::none());
@@ -51,6 +53,7 @@ impl FromStr for ServiceUrl {
             "https" => http,
             _ => return Err(rule.into()),
         };
+
         Ok(Self {
             origin: url.origin().ascii_serialization(),
             http: http.build().map_err(|why| why.to_string())?,
@@ -82,6 +85,7 @@ impl ServiceUrl {
         {
             body.extend(part);
         }
+
         let value: Value = serde_json::from_slice(&body).map_err(|why| self.unreachable(&why))?;
         match MailError::deserialize(&value["error"]) {
             Ok(failed) => Err(failed),
@@ -122,13 +126,14 @@ impl ServiceUrl {
             .await
     }
 
-    /// Returns a session's token.
+    /// Signs in, and returns the session's token.
     pub(crate) async fn sign_in(&self, config: &Config, key: &KeyFile) -> Result<String> {
         let challenge = challenge(&self.origin, &config.nonce);
         let (_, response) = sign_challenge(&challenge, key, &key.account()).unwrap_or_default();
         let form = form_urlencoded::Serializer::new(String::new())
             .extend_pairs([("ticket", &config.ticket), ("response", &response)])
             .finish();
+
         let session: Value = self
             .fetch(
                 self.http
@@ -154,7 +159,7 @@ impl ServiceUrl {
 ///
 /// # Errors
 ///
-/// Returns what to write instead.
+/// Returns a message that describes the expected input.
 pub fn parse_invitation(text: &str) -> std::result::Result<AccountId, &'static str> {
     let address = text
         .split_once("by=")

@@ -6,9 +6,11 @@ use wmall_ledger::{AccountId, DAY_MS};
 use crate::error::{MailCode, Result, error};
 use crate::protocol::{Contacts, Relation};
 
-/// The writes per UTC day of a member, of any other account, and of either to one recipient.
+/// Maximum writes per UTC day by an active member.
 pub(crate) const MEMBER_QUOTA: u32 = 5000;
+/// Maximum writes per UTC day by any other account.
 pub(crate) const ACCOUNT_QUOTA: u32 = 200;
+/// Maximum messages per UTC day from one sender to one recipient.
 pub(crate) const PAIR_QUOTA: u32 = 50;
 const MAX_CONTACTS: usize = 2000;
 
@@ -19,12 +21,14 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    /// A count from tomorrow stays, so that two services whose clocks differ do not reset each other's counts.
+    /// Counts one write against `quota`. A counter dated tomorrow is kept, so that two services
+    /// whose clocks differ do not reset each other's counts.
     pub(crate) fn spend(&mut self, now_ms: u64, quota: u32) -> Result<()> {
         let day = now_ms / DAY_MS;
         if !(day..=day + 1).contains(&self.day) {
             *self = Self { day, count: 0 };
         }
+
         if self.count >= quota {
             return Err(error(
                 MailCode::QuotaExceeded,
@@ -32,6 +36,7 @@ impl Usage {
                 "try again after 00:00 UTC",
             ));
         }
+
         self.count += 1;
         Ok(())
     }
@@ -62,12 +67,14 @@ impl Contacts {
         Ok(())
     }
 
-    /// Checks a message to the owner of these contacts. `is_open` is true if the owner is a member, or the sender's
-    /// customer. The error does not tell a block from a lack of consent.
+    /// Checks that the owner of these contacts accepts a message from `sender`. `is_open` means
+    /// that no consent is needed, for example because the owner is a member or the sender's
+    /// customer. The error does not distinguish a block from a lack of consent.
     pub(crate) fn admit(&self, sender: &AccountId, is_open: bool) -> Result<()> {
         if !self.blocked.contains(sender) && (is_open || self.following.contains(sender)) {
             return Ok(());
         }
+
         let hint = "you can write to members, to your customers and to your followers, unless they have blocked you";
         Err(error(
             MailCode::NotAccepted,
@@ -85,6 +92,7 @@ mod tests {
     fn a_block_overrides_every_consent() {
         let sender = AccountId([1; 32]);
         let mut contacts = Contacts::default();
+
         for (relation, admitted) in [
             (Relation::Follow, [true, true]),
             (Relation::Block, [false, false]),

@@ -1,4 +1,5 @@
-//! Serves the calls of accounts that have signed in. It reads the chain to check their rights, and never sees a text.
+//! Serves the calls of signed-in accounts. The service reads the chain to check their rights, and
+//! never sees plaintext.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -61,7 +62,8 @@ async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
 }
 
 impl MailService {
-    /// `chain` needs an auditor's token, and `store` the `write` scope on `bucket` and on the shops' address buckets.
+    /// Creates the service. `chain` needs an auditor's token. `store` needs the `write` scope on
+    /// `bucket` and on the shops' address buckets.
     pub fn new(chain: Arc<ChainClient>, store: Client, bucket: BucketName) -> Self {
         Self {
             chain,
@@ -71,7 +73,7 @@ impl MailService {
         }
     }
 
-    /// Checks that the bucket takes and expires messages. The result is up to ten seconds old.
+    /// Checks that the bucket accepts and expires messages. The result is cached for ten seconds.
     ///
     /// # Errors
     ///
@@ -84,6 +86,7 @@ impl MailService {
         {
             return result.clone();
         }
+
         let result = in_time(self.boxes.probe()).await;
         health.insert((Instant::now(), result)).1.clone()
     }
@@ -101,6 +104,7 @@ impl MailService {
                 "try again",
             )
         })?;
+
         if self.chain.protocol().await? < 4 {
             return Err(error(
                 MailCode::NoMailbox,
@@ -108,6 +112,7 @@ impl MailService {
                 "the council must upgrade the chain",
             ));
         }
+
         let result = in_time(self.dispatch(caller, call)).await;
         if let Err(failed) = &result
             && (failed.is_temporary()
@@ -149,7 +154,8 @@ impl MailService {
             }
             Call::Contacts => json!(self.boxes.contacts(&caller).await?),
             Call::Relate { other, relation } => {
-                // Contacts have their own counter, so that an account can always block.
+                // Contacts have their own counter, so that an account that has used up its message
+                // quota can still block others.
                 self.boxes
                     .spend(format!("{caller}-contacts"), self.quota(caller).await?)
                     .await?;
@@ -193,6 +199,7 @@ impl MailService {
         if caller == account {
             return Ok(true);
         }
+
         let offices: Offices = self
             .chain
             .run_query(queries::Offices { account: caller })
@@ -232,7 +239,8 @@ impl MailService {
         }
     }
 
-    /// Returns an account's daily quota. A new key has none, because registering a reader key needs a fee or an allowance.
+    /// Returns an account's daily quota. Fails for a non-member without a reader key: registering
+    /// one needs a fee or an allowance, so fresh keys get no free quota.
     async fn quota(&self, account: AccountId) -> Result<u32> {
         match self.member(account).await? {
             Some(Member {
@@ -268,6 +276,7 @@ impl MailService {
         if author != caller || !self.chain.signs_for(&envelope.key.0, &author).await? {
             return Err(denied("the message is not signed by the caller"));
         }
+
         let order = if order == 0 {
             None
         } else {
@@ -286,6 +295,7 @@ impl MailService {
                 "the sender or the recipient does not belong to this thread",
             ));
         }
+
         let copies = |owner: AccountId, other: AccountId| {
             let thread = order
                 .as_ref()
@@ -301,6 +311,7 @@ impl MailService {
         };
         let received = copies(to, from);
         let sent = copies(from, to);
+
         let exist = try_join_all(
             received
                 .iter()
@@ -311,17 +322,21 @@ impl MailService {
         if !exist.contains(&false) {
             return Ok(());
         }
+
         // This also keeps a sender from renewing the copies of a message as they expire.
         if sent_ms.abs_diff(now_ms()) > MAX_SKEW_MS {
             return Err(invalid(
                 "the message's time is more than ten minutes off; seal it again",
             ));
         }
-        // Any copy shows that an earlier attempt was admitted.
+
+        // If any copy exists, an earlier attempt has already passed the rules and the quotas.
         if !exist.contains(&true) {
             self.admit(from, to, order.is_some()).await?;
         }
-        // The sender must not see a message that the recipient lacks.
+
+        // Write the recipient's copies first, so that the sender never sees a message that the
+        // recipient lacks.
         for names in [received, sent] {
             try_join_all(
                 names
@@ -333,7 +348,8 @@ impl MailService {
         Ok(())
     }
 
-    /// Applies the recipient's rules and the quotas. A sender that could not otherwise get a reply follows the recipient.
+    /// Applies the recipient's rules and the quotas. Also makes the sender follow the recipient, if
+    /// a reply would otherwise be rejected.
     async fn admit(&self, from: AccountId, to: AccountId, has_order: bool) -> Result<()> {
         let (_, quota, contacts, own) = tokio::try_join!(
             self.boxes.lifetime_ms(),
@@ -341,6 +357,7 @@ impl MailService {
             self.boxes.contacts(&to),
             self.boxes.contacts(&from)
         )?;
+
         if !has_order
             && self
                 .member(from)
@@ -353,6 +370,7 @@ impl MailService {
                 "ask the council",
             ));
         }
+
         contacts.admit(&from, has_order || self.is_open(from, to).await?)?;
         if own.blocked.contains(&to) {
             return Err(error(
@@ -364,12 +382,14 @@ impl MailService {
 
         self.boxes.spend(format!("{from}-{to}"), PAIR_QUOTA).await?;
         self.boxes.spend(from, quota).await?;
+
         if has_order || own.admit(&to, self.is_open(to, from).await?).is_ok() {
             return Ok(());
         }
         self.boxes.relate(&from, to, Relation::Follow).await
     }
 
+    /// Returns whether `from` may write to `to` without being followed.
     async fn is_open(&self, from: AccountId, to: AccountId) -> Result<bool> {
         let customer = Query::Customer {
             merchant: from,
@@ -403,7 +423,8 @@ impl MailService {
             .any(|order| order.state == OrderState::Disputed))
     }
 
-    /// Each caller's disclosure has its own name, so nobody can replace what another has disclosed.
+    /// Stores a message of a disputed order for an arbiter. Each caller's copy has its own object
+    /// name, so that nobody can replace another caller's disclosure.
     async fn disclose(
         &self,
         caller: AccountId,
@@ -423,6 +444,7 @@ impl MailService {
         if !envelope.is_valid() || !self.boxes.has(&thread.name(&party, envelope)).await? {
             return Err(invalid("this message is not in the order's thread"));
         }
+
         self.boxes
             .spend(format!("{party}-disclosures"), MEMBER_QUOTA)
             .await?;
@@ -451,11 +473,14 @@ impl MailService {
                 "the shop is closed, or needs a bucket for addresses other than the mailbox's",
             ));
         }
+
         let delivery = Delivery {
             bucket,
             digest: FileHash(blake3::hash(&data).into()),
         };
         let file = AddressFile::cited(buyer, &delivery, data).map_err(invalid)?;
+
+        // A buyer without holdings must be a member or have a reader key, which `quota` checks.
         if self.chain.holdings(&buyer).await?.0.is_empty() {
             self.quota(buyer).await?;
         }

@@ -1,4 +1,5 @@
-//! Proves an account's key to an explorer. The challenge starts with its URL, so a response is useless at another site.
+//! Signs in to an explorer by proving possession of an account's key. The challenge starts with the
+//! explorer's URL, so a response is useless at another site.
 
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_ledger::{AccountId, encode};
@@ -27,6 +28,7 @@ pub fn sign_challenge<'a>(
     let is_valid = url.starts_with("http")
         && nonce.len() == 32
         && challenge.bytes().all(|byte| byte.is_ascii_graphic());
+
     let signature = key.signer().sign(&signed(challenge, account));
     let [first, second] =
         [signature.first_chunk()?, signature.last_chunk()?].map(|half| Hex(*half));
@@ -52,6 +54,7 @@ pub fn check_response(challenge: &str, response: &str) -> Option<(AccountId, Pub
     let [account, key, first, second] = parts[..] else {
         return None;
     };
+
     let account = AccountId(account);
     let signature = [first, second].concat().try_into().ok()?;
     Zip215

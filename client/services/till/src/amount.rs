@@ -2,10 +2,11 @@
 
 use std::str::FromStr;
 
-/// Amounts are kept with this many decimals. Further ones cannot change the points, and are dropped.
+/// Amounts are kept with this many decimals. Further digits cannot change the points, and are
+/// dropped.
 const DECIMALS: usize = 9;
 const MAX_DIGITS: usize = 18;
-/// Maximum points of one sale. A barcode in the amount's column exceeds it.
+/// Maximum points for one sale. The limit catches a barcode in the amount column.
 const MAX_POINTS: i64 = 1_000_000_000;
 const CURRENCY_SIGNS: &str = "$£€¥₹₩₽₺₴₪฿￥元円원圆圓₫₱₦＄￡";
 /// Currencies that are written with letters. A list keeps `5k` and `5 kg` from passing as amounts.
@@ -59,7 +60,8 @@ pub(crate) struct Written<'a> {
 }
 
 impl<'a> Written<'a> {
-    /// Returns `None` if anything around the digits is not one sign and one currency.
+    /// Splits an amount into its parts. Returns `None` if the digits are surrounded by anything but
+    /// an optional sign and currency.
     pub(crate) fn of(text: &'a str) -> Option<Self> {
         // The full stop in `kr.` belongs to the currency.
         let is_abbreviation = |at: usize| {
@@ -74,9 +76,11 @@ impl<'a> Written<'a> {
             c.is_ascii_digit()
                 || c == '.' && !(text[..at].ends_with(char::is_alphabetic) && is_abbreviation(at))
         };
+
         if text.len() > 128 {
             return None;
         }
+
         let start = text
             .char_indices()
             .find(|found| is_number(found) || found.1 == ',')?
@@ -89,9 +93,10 @@ impl<'a> Written<'a> {
         let (signs, currency): (String, String) = around
             .chars()
             .partition(|c| "+-\u{2212}\u{2013}()".contains(*c));
+
         let is_negative = match signs.as_str() {
             "" | "+" => false,
-            // In Switzerland, `25.-` is 25.00.
+            // Ambiguous: in Switzerland, `25.-` means 25.00, not a negative amount.
             _ if text[..end].ends_with('.')
                 && text[end..].starts_with(['-', '\u{2212}', '\u{2013}']) =>
             {
@@ -101,6 +106,7 @@ impl<'a> Written<'a> {
             "()" if text[..start].contains('(') && text[end..].contains(')') => true,
             _ => return None,
         };
+
         let is_code = currency.len() == 3 && currency.bytes().all(|byte| byte.is_ascii_uppercase());
         let currency = currency.trim_end_matches('.').to_string();
         let is_country = |letters: &str| {
@@ -117,6 +123,7 @@ impl<'a> Written<'a> {
         } else {
             currency
         };
+
         is_currency.then_some(Self {
             is_negative,
             number: text.get(start..end)?,
@@ -136,6 +143,7 @@ impl<'a> Written<'a> {
             .split_once(['e', 'E'])
             .unwrap_or((self.number, "0"));
         let (whole, fraction) = number.split_once(mark).unwrap_or((number, ""));
+
         let groups: Vec<&str> = whole
             .split(|c: char| c == group || c.is_whitespace() || "'\u{2019}".contains(c))
             .collect();
@@ -149,6 +157,7 @@ impl<'a> Written<'a> {
             }
             _ => true,
         };
+
         let whole = groups.concat();
         let digits = format!("{whole}{fraction}");
         let is_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -158,6 +167,7 @@ impl<'a> Written<'a> {
         if !is_grouped || !is_digits || kept > MAX_DIGITS + DECIMALS {
             return None;
         }
+
         let value: i128 = format!("0{digits:0<kept$.kept$}").parse().ok()?;
         Some(if self.is_negative { -value } else { value })
     }

@@ -46,7 +46,7 @@ pub struct Difference {
     pub member: String,
     /// The points in the file.
     pub own: String,
-    /// The points under the number, with pending awards and less any debt.
+    /// The ledger's points for the member number, including pending awards and minus any debt.
     pub ledger: String,
 }
 
@@ -59,9 +59,10 @@ pub struct Comparison {
     pub equal: u64,
     /// The members whose points differ.
     pub differences: Vec<Difference>,
-    /// The members that are linked to a wallet. Its balance is private, so they are not compared.
+    /// The members that are linked to a wallet. They are not compared, because a wallet's balance
+    /// is private.
     pub linked: Vec<String>,
-    /// The points under numbers that the file does not list, if there are any.
+    /// The total points of member numbers that the file does not list, if any.
     pub unlisted: Option<String>,
 }
 
@@ -78,8 +79,11 @@ fn scale(till: &Till) -> i128 {
     10i128.pow(9u32.saturating_sub(till.program.decimals.into()))
 }
 
-/// The references of opening balances depend on the member secret, so under another secret they would count again. An
-/// award to the secret's fingerprint, which is reversed immediately, conflicts with that of any other secret.
+/// Fails if opening balances were imported under another member secret. Their references depend on
+/// the secret, so they would count twice.
+///
+/// The check awards one unit to the secret's fingerprint and reverses it at once. The award has a
+/// fixed reference, so it conflicts with the award made under any other secret.
 async fn bind_secret(till: &Till) -> Result<(), TillError> {
     let marker = MemberId(
         till.secret
@@ -102,6 +106,7 @@ async fn bind_secret(till: &Till) -> Result<(), TillError> {
             },
         },
     ];
+
     match patiently(|| {
         till.chain
             .record_entries(&till.key, till.program.merchant, &entries)
@@ -138,13 +143,17 @@ impl Balances {
             hint,
         };
         let mut rows = Rows::open(input, &layout, options)?;
+
         let mut findings = Findings {
             encoding: rows.encoding,
             ..Findings::default()
         };
         let mut notation = Notation::new(options.decimal, ROW_HINT);
+        // The decimal mark may be unknown until the last row, so keep each balance as read with
+        // either mark.
         let mut unmarked = BTreeMap::<String, _>::new();
         let profile = Profile::default();
+
         while let Some(next) = rows.next().transpose() {
             findings
                 .bad_rows
@@ -168,6 +177,7 @@ impl Balances {
                         _ => Ok(()),
                     }
                 }))?;
+
             if unmarked.len() > MAX_MEMBERS {
                 return Err(invalid(
                     1,
@@ -176,6 +186,7 @@ impl Balances {
                 ));
             }
         }
+
         if unmarked.is_empty() {
             findings.warn("no row has a member".into());
         }
@@ -185,6 +196,7 @@ impl Balances {
                 .into_iter()
                 .map(|(member, (line, both))| (member, (line, both[mark]))),
         );
+
         let shown = members
             .iter()
             .take(PREVIEW)
@@ -210,6 +222,7 @@ impl Balances {
     /// [`TillError::Invalid`] if the file has a bad row, or [`TillError::Ledger`].
     pub async fn open(&mut self, till: &Till) -> Result<Recording, TillError> {
         self.findings.bad_rows.check()?;
+
         let mut groups = Vec::new();
         for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0)
         {
@@ -223,12 +236,14 @@ impl Balances {
                     "round the balances",
                 ));
             }
+
             let member = till.secret.exact_member(number);
             let reference = format!("opening-{}", data_encoding::HEXLOWER.encode(&member.0));
             let change = till::change(member, (points.abs() / scale(till)) as u64, points < 0);
             groups.push((line as usize, vec![Entry { reference, change }]));
         }
         groups.sort_by_key(|(line, _)| *line);
+
         bind_secret(till).await?;
         let mut recording = Recording::default();
         for part in groups.chunks(MAX_ENTRIES) {
@@ -237,6 +252,7 @@ impl Balances {
                 line: part[0].0 as u64,
                 source,
             })?;
+
             till::add(&mut recording, batch.entries);
             for (line, code) in batch.rejected {
                 let (reason, hint) = match code {
@@ -255,10 +271,11 @@ impl Balances {
                 });
             }
         }
+
         Ok(recording)
     }
 
-    /// Compares each member's points with the proven points under its number.
+    /// Compares each member's points in the file with the proven points on the ledger.
     ///
     /// # Errors
     ///
@@ -278,6 +295,7 @@ impl Balances {
         let mut all = stream::iter(self.members.clone())
             .map(read)
             .buffered(CONCURRENT_READS);
+
         let mut comparison = Comparison::default();
         let mut unlisted = till.program.held;
         while let Some((member, own, card, pending)) = all.try_next().await? {
@@ -294,6 +312,7 @@ impl Balances {
                 }),
             }
         }
+
         comparison.unlisted = (unlisted > 0).then(|| show(i128::from(unlisted) * scale(till)));
         Ok(comparison)
     }

@@ -31,7 +31,7 @@ use crate::till::{self, DAILY_LIMIT, Till};
 use crate::webhook::Webhook;
 
 const MAX_BODY: usize = 1 << 20;
-/// The number of connections, and the lifetime of each.
+/// The maximum number of connections, and the maximum lifetime of each.
 const CONNECTIONS: (usize, Duration) = (256, Duration::from_secs(120));
 const RECORD: &str = "record the queued sales";
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -55,13 +55,13 @@ pub struct ConnectorOptions {
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Source {
-    /// How its webhooks are signed and read.
+    /// How the system's webhooks are signed and parsed.
     pub profile: Profile,
-    /// The URL that it calls, if its signatures cover that.
+    /// The connector's URL as the system calls it. Needed if the webhook signatures cover the URL.
     pub public_url: Option<String>,
-    /// The URL that is told of redemptions and conversions.
+    /// The URL to which notices of redemptions and conversions are posted.
     pub notify_url: Option<String>,
-    /// A file with one member number per line, by which notices name members.
+    /// A file with one member number per line, which lets notices identify members by number.
     pub members: Option<PathBuf>,
 }
 
@@ -87,10 +87,12 @@ impl Shared {
         };
     }
 
-    /// Sends the next batch, or waits for a sale. Sales beyond the daily limit stay queued, with everything later about
-    /// them, while the rest of the queue is sent.
+    /// Sends the next batch, and waits for a sale if the queue is then empty. A sale that exceeds
+    /// the daily limit stays queued, as do later entries about that sale, while the rest of the
+    /// queue is sent.
     async fn send(&self) -> Result<(), Failure> {
         let mut postponed = BTreeSet::new();
+        // The number of postponed entries at the front of the queue.
         let mut kept = 0;
         loop {
             let waiting =
@@ -100,12 +102,14 @@ impl Shared {
                 kept += count;
                 continue;
             }
+
             let count = (0..waiting.len())
                 .take_while(|at| {
                     !is_postponed(&&waiting[*at]) && till::fits(&waiting[..*at], &waiting[*at])
                 })
                 .count();
             let batch = self.till.record(&waiting[..count]).await?;
+
             let rejected = BTreeMap::from_iter(batch.rejected);
             let kept_before = kept;
             for (index, sale) in waiting[..count].iter().enumerate() {
@@ -125,6 +129,7 @@ impl Shared {
                     None => queue::with(&self.queue, move |queue| queue.remove(kept)).await?,
                 }
             }
+
             match kept {
                 0 => break,
                 // If a whole batch exceeds the limit, the limit is used up.
@@ -134,6 +139,7 @@ impl Shared {
                 _ => {}
             }
         }
+
         if queue::with(&self.queue, |queue| Ok(queue.len())).await? == 0 {
             self.report(RECORD, None);
             self.has_sales.notified().await;
@@ -141,6 +147,7 @@ impl Shared {
         Ok(())
     }
 
+    /// Runs `step` forever, with exponential backoff after failures.
     async fn repeat<F: Future<Output = Result<(), Failure>>>(
         &self,
         task: &'static str,
@@ -154,6 +161,7 @@ impl Shared {
                 pause = FIRST_PAUSE;
                 continue;
             }
+
             tokio::time::sleep(pause).await;
             pause = MAX_PAUSE.min(pause * 2);
         }
@@ -193,22 +201,25 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
             &json!({ "status": "skipped", "points": "0" }),
         )
     };
+
     if shared.webhook.is_ping(&body) {
         return skipped();
     }
     if let Err(reason) = shared.webhook.authenticate(&headers, &body) {
         return fail(StatusCode::UNAUTHORIZED, "denied", &reason);
     }
+
     let sale = match shared.webhook.parse(&body) {
         Ok(Some(sale)) => shared.till.hashed(sale),
         Ok(None) => return skipped(),
         Err(reason) => {
-            // A hosted till does not show the response to its merchant.
+            // Log the reason, because a hosted till does not show the response to its merchant.
             tracing::warn!(reason, "a signed webhook is invalid");
             return fail(StatusCode::BAD_REQUEST, "invalid", &reason);
         }
     };
     let points = sale.points.to_string();
+
     // The notification is sent from the blocking thread, because a closed connection cancels this handler.
     let sender = shared.clone();
     let pushed = queue::with(&shared.queue, move |queue| {
@@ -219,6 +230,7 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
         "store a sale",
         pushed.as_ref().err().map(|error| error as _),
     );
+
     match pushed {
         Ok(Pushed::Stored) => respond(
             StatusCode::ACCEPTED,
@@ -253,6 +265,7 @@ async fn health(State(shared): State<Arc<Shared>>) -> Response {
         }
         None => Ok((0, 0)),
     };
+
     let error = shared
         .errors
         .lock()
@@ -265,6 +278,7 @@ async fn health(State(shared): State<Arc<Shared>>) -> Response {
         .and(notices.as_ref())
         .err()
         .map(ToString::to_string));
+
     let (queued, rejected_sales) = sales.unwrap_or_default();
     let (notices, rejected_notices) = notices.unwrap_or_default();
     let rejected = rejected_sales + rejected_notices;
@@ -279,7 +293,7 @@ async fn health(State(shared): State<Arc<Shared>>) -> Response {
     )
 }
 
-/// A webhook server that has its queue and its socket.
+/// A webhook server whose queue is open and whose socket is bound.
 pub struct Connector {
     shared: Arc<Shared>,
     listener: Bounded,
@@ -290,7 +304,8 @@ impl Connector {
     ///
     /// # Errors
     ///
-    /// Fails if another connector has the directory, or it belongs to another merchant, or the address is in use.
+    /// Fails if the directory is locked by another connector or belongs to another merchant, or if
+    /// the address is in use.
     pub async fn bind(till: Till, options: ConnectorOptions) -> io::Result<Self> {
         Self::bind_to(till, options, Source::default()).await
     }
@@ -315,6 +330,7 @@ impl Connector {
         let at = |place: &dyn std::fmt::Display, error: io::Error| {
             io::Error::other(format!("{place}: {error}"))
         };
+
         let queue = Queue::open(&directory, &till.program.merchant)
             .map_err(|error| at(&directory.display(), error))?;
         let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS)
@@ -322,6 +338,7 @@ impl Connector {
             .map_err(|error| at(&listen, error))?;
         let webhook = Webhook::new(source.profile, &webhook_secret, source.public_url, per)
             .map_err(io::Error::other)?;
+
         let mut notifier = None;
         if let Some(url) = source.notify_url {
             let opened = Notifier::open(
@@ -336,6 +353,7 @@ impl Connector {
                 opened.map_err(|why| io::Error::other(format!("cannot send notices: {why}")))?,
             );
         }
+
         let queue = Arc::new(Mutex::new(queue));
         let shared = Shared {
             till,
@@ -372,6 +390,7 @@ impl Connector {
         let routes = routes
             .layer(DefaultBodyLimit::max(MAX_BODY))
             .with_state(self.shared.clone());
+
         tokio::select! {
             served = axum::serve(self.listener, routes) => served,
             never = self.shared.repeat(RECORD, || self.shared.send()) => match never {},

@@ -1,4 +1,4 @@
-//! Finds the one encoding of a file, and knows when the file has too little text to be sure.
+//! Detects a file's character encoding, and reports when the file has too little text to be sure.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::str::FromStr;
@@ -8,7 +8,7 @@ use encoding_rs::{GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use crate::error::quoted;
 
-/// The bytes of lines that the detector reads.
+/// The number of bytes of non-ASCII lines to sample.
 const SAMPLE: usize = 256 << 10;
 /// With this many different bytes outside ASCII, the detector's result counts as certain.
 const ENOUGH: usize = 24;
@@ -35,13 +35,14 @@ impl FromStr for Encoding {
 
 pub(crate) struct Detected {
     pub(crate) encoding: &'static encoding_rs::Encoding,
-    /// How some text reads in two encodings that both fit.
+    /// If the encoding is uncertain, an explanation with sample text in the candidate encodings.
     pub(crate) doubt: Option<String>,
-    /// Whether other lines are Chinese in UTF-8.
+    /// Whether the file also has lines of Chinese in UTF-8.
     pub(crate) is_mixed: bool,
 }
 
-/// Western text has its accents within words, and single signs between them.
+/// Returns whether the sample looks like Western European text, whose non-ASCII bytes are accented
+/// letters within words or single symbols between words.
 fn is_western(sample: &[u8]) -> bool {
     let words =
         sample.split(|byte| byte.is_ascii() && !byte.is_ascii_alphabetic() || *byte == 0xa0);
@@ -60,6 +61,7 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
     let in_china = detector.guess(Some(b"cn"), Utf8Detection::Deny);
     let read =
         |encoding: &'static encoding_rs::Encoding| encoding.decode_without_bom_handling(sample).0;
+
     if is_western(sample) && read(guess) == read(WINDOWS_1252) {
         return Detected {
             encoding: WINDOWS_1252,
@@ -67,6 +69,7 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
             is_mixed: false,
         };
     }
+
     let variety =
         std::collections::BTreeSet::from_iter(sample.iter().filter(|byte| !byte.is_ascii())).len();
     let encoding = if variety >= ENOUGH { guess } else { in_china };
@@ -80,6 +83,7 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
         );
         format!("{text:?} in {}", encoding.name())
     };
+
     let other = [guess, WINDOWS_1252]
         .into_iter()
         .find(|other| *other != encoding)
@@ -92,6 +96,7 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
         false => (variety < ENOUGH)
             .then(|| format!("it has {}, or {}", example(encoding), example(other))),
     };
+
     Detected {
         encoding,
         doubt,
@@ -99,7 +104,7 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
     }
 }
 
-/// Returns a doubt if valid UTF-8 reads as well as a few words of GBK, such as 茅台.
+/// Describes the ambiguity if valid UTF-8 text could equally be a few words of GBK, such as 茅台.
 fn doubt_of_utf_8(text: &str) -> Option<String> {
     let word = text
         .split(|c: char| c.is_ascii() && !c.is_ascii_alphabetic())
@@ -126,6 +131,7 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
             [0, 1..=255, ..] => Some(UTF_16BE),
             _ => None,
         });
+
     let mut sample = Vec::new();
     let mut piece = Vec::new();
     let mut has_utf_8 = false;
@@ -141,12 +147,14 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
             .rposition(is_end)
             .filter(|_| !is_last)
             .map_or(piece.len(), |at| at + 1);
+
         for line in piece[..whole]
             .split_inclusive(is_end)
             .filter(|line| !line.is_ascii())
         {
             match std::str::from_utf8(line) {
-                // A few GBK characters are valid UTF-8 by chance, but hardly ever as two Chinese ones.
+                // Some GBK text is valid UTF-8 by chance, but it hardly ever decodes to two Chinese
+                // characters.
                 Ok(text) => {
                     has_utf_8 |= text
                         .matches(|c| ('一'..='龥').contains(&c))
@@ -159,6 +167,7 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
         }
         piece.drain(..whole);
     }
+
     Ok(if sample.is_empty() {
         Detected {
             encoding: marked.unwrap_or(UTF_8),
@@ -174,11 +183,12 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
 ///
 /// # Errors
 ///
-/// `InvalidData` if it is not text, or too short to tell its legacy encoding.
+/// `InvalidData` if the bytes are not text, or are too few to identify a legacy encoding.
 pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
     if let Some(text) = wmall_runtime::text::decode(bytes) {
         return Ok(text);
     }
+
     let invalid = |cause: &str| {
         io::Error::new(
             io::ErrorKind::InvalidData,
@@ -192,6 +202,7 @@ pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
     if is_malformed || text.contains(|c: char| c.is_control() && !c.is_whitespace()) {
         return Err(invalid("not a text file"));
     }
+
     match doubt {
         Some(doubt) => Err(invalid(&format!("the encoding is uncertain: {doubt}"))),
         None => Ok(text.into()),

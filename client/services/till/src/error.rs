@@ -24,7 +24,7 @@ pub enum TillError {
     Conflict {
         /// The line on which the row starts.
         line: u64,
-        /// Its reference.
+        /// The row's reference.
         reference: String,
     },
     /// The ledger did not record this line, and perhaps later ones.
@@ -46,7 +46,7 @@ pub enum TillError {
     /// A description or an image was not stored. No product was listed.
     #[error("line {line}: cannot store a description or an image: {source}")]
     Store {
-        /// A line that has it.
+        /// A line that has the description or the image.
         line: u64,
         /// The cause.
         source: ClientError,
@@ -73,7 +73,7 @@ pub(crate) fn quoted(text: &str) -> String {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct BadRow {
-    /// The line on which it starts, from 1.
+    /// The line on which the row starts, from 1.
     pub line: u64,
     /// What is wrong.
     pub reason: String,
@@ -89,9 +89,9 @@ pub struct BadRow {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct BadRows {
-    /// Their number.
+    /// The total number of bad rows.
     pub count: u64,
-    /// The first 10,000, by line.
+    /// The first 10,000 bad rows, ordered by line.
     pub rows: std::collections::BTreeSet<BadRow>,
 }
 
@@ -104,7 +104,8 @@ impl BadRows {
         }
     }
 
-    /// Lists the error of one row, so that reading can continue. Other errors are returned.
+    /// Records a `TillError::Invalid` as a bad row and returns `None`, so that reading can
+    /// continue. Other errors are returned.
     pub(crate) fn keep<T>(&mut self, result: Result<T, TillError>) -> Result<Option<T>, TillError> {
         let Err(TillError::Invalid {
             line,
@@ -114,6 +115,7 @@ impl BadRows {
         else {
             return result.map(Some);
         };
+
         self.push(BadRow {
             line,
             reason,
@@ -124,7 +126,7 @@ impl BadRows {
         Ok(None)
     }
 
-    /// Checks that there are none.
+    /// Checks that there are no bad rows.
     ///
     /// # Errors
     ///
@@ -140,6 +142,7 @@ impl BadRows {
         else {
             return Ok(());
         };
+
         Err(match result {
             None => invalid(line, reason, hint),
             Some(wmall_chain_runtime::points::ENTRY_CONFLICT) => {

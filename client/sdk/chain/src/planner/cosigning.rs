@@ -1,7 +1,7 @@
 //! Checks a transaction that somebody else has drafted, before it can be signed.
 //!
-//! A signature does not say in which role it was given. It counts for every account of its key that the transaction
-//! names, so a signer must know all of them.
+//! A signature does not say in which role it was given. It counts for every account that the
+//! transaction names and that the key signs for, so a signer must know all of those accounts.
 
 use std::time::Instant;
 
@@ -27,7 +27,8 @@ pub enum SigningAs {
     /// A member of the council, whose own accounts the draft cannot charge. If no validator responds, the key must be
     /// in the genesis.
     Council,
-    /// Like [`Self::Council`], for a key that joined after the genesis. It is not checked if no validator responds.
+    /// Like [`Self::Council`], for a key that joined after the genesis. Membership is not checked
+    /// if no validator responds.
     LaterCouncil,
     /// The auditor of a hidden payment, whose own accounts the draft cannot charge.
     Auditor,
@@ -45,7 +46,8 @@ fn require(holds: bool, otherwise: InvalidDraft) -> Result<(), InvalidDraft> {
 }
 
 impl Planner<'_> {
-    /// Checks a draft's chain, action, expiry and earlier signatures, and that the key has this role in it.
+    /// Checks a draft's chain, action, expiry and existing signatures, and that the planner's key
+    /// has `role` in the draft.
     ///
     /// # Errors
     ///
@@ -65,6 +67,7 @@ impl Planner<'_> {
         let is_decision = unsigned.sender == council()
             && unsigned.fee_payer.is_none()
             && has_decisions(&unsigned.body);
+
         require(
             decode_act(&unsigned.body).is_some(),
             InvalidDraft::UnknownAction,
@@ -79,22 +82,25 @@ impl Planner<'_> {
             InvalidDraft::Expired,
         )?;
         require(is_intact, InvalidDraft::InvalidSignature)?;
+
         match role {
             SigningAs::Party => require(self.is_party(&draft).await?, InvalidDraft::NotParty)?,
             SigningAs::Council | SigningAs::LaterCouncil => self.check_member(&draft, role).await?,
             SigningAs::Auditor => drop(self.audit(&draft).await?),
         }
+
         Ok(CheckedDraft {
             draft,
             signer: self.key.public(),
         })
     }
 
-    /// Opens a hidden payment as its auditor.
+    /// Decrypts the amounts of a hidden payment, as its auditor.
     ///
     /// # Errors
     ///
-    /// [`PlanError::Draft`] if the key is not its auditor, is also a party to it, or cannot read the amounts.
+    /// [`PlanError::Draft`] if the key is not the payment's auditor, is also a party to the
+    /// payment, or cannot read the amounts.
     pub async fn audit(
         &self,
         draft: &Transaction,
@@ -102,16 +108,19 @@ impl Planner<'_> {
         let Some(shielded::Act::Move(action)) = shielded::Act::of(&draft.unsigned.body) else {
             return Err(InvalidDraft::NotAuditor.into());
         };
+
         require(!self.is_party(draft).await?, InvalidDraft::SpendsOwnFunds)?;
         require(
             action.auditor == Some(self.key.account()),
             InvalidDraft::NotAuditor,
         )?;
+
         let notes =
             AuditedNote::all_in(&action, self.key).ok_or(InvalidDraft::UnreadableAmounts)?;
         Ok((action, notes))
     }
 
+    /// Returns whether the planner's key signs for the transaction's sender, fee payer or cosigner.
     async fn is_party(
         &self,
         Transaction { unsigned, .. }: &Transaction,
@@ -131,6 +140,8 @@ impl Planner<'_> {
         Ok(false)
     }
 
+    /// Checks that the planner's key and all earlier signers are on the council, and that the draft
+    /// declares enough signatures.
     async fn check_member(&self, draft: &Transaction, role: SigningAs) -> Result<(), InvalidDraft> {
         let Ok((members, needed)) = self.chain.council().await else {
             let is_founder = self
@@ -144,10 +155,12 @@ impl Planner<'_> {
                 InvalidDraft::CouncilUnknown,
             );
         };
+
         require(
             members.contains(&self.key.public()),
             InvalidDraft::NotOnCouncil,
         )?;
+
         let are_members = draft
             .signatures
             .iter()
@@ -169,8 +182,8 @@ impl CheckedDraft {
     ///
     /// # Errors
     ///
-    /// [`InvalidDraft::NotParty`] if it was checked for another key, and [`InvalidDraft::Complete`] if a further
-    /// signature would make it invalid.
+    /// [`InvalidDraft::NotParty`] if the draft was checked for another key, and
+    /// [`InvalidDraft::Complete`] if a further signature would make the draft invalid.
     pub fn sign(mut self, key: &KeyFile) -> Result<Transaction, InvalidDraft> {
         require(key.public() == self.signer, InvalidDraft::NotParty)?;
         key.add_to(&mut self.draft);
@@ -183,7 +196,7 @@ impl CheckedDraft {
 }
 
 impl ChainClient {
-    /// Whether a key is one of an account's signing keys, proven.
+    /// Returns whether `key` is one of the account's signing keys, verified by a proof.
     ///
     /// # Errors
     ///
@@ -203,7 +216,8 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`PlanError::NonceUsed`] if it must be drafted again, and otherwise [`PlanError::Send`].
+    /// [`PlanError::NonceUsed`] if the transaction must be drafted again, and otherwise
+    /// [`PlanError::Send`].
     pub async fn send_draft(
         &self,
         draft: &Transaction,

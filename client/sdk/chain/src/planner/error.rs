@@ -12,9 +12,9 @@ use crate::execute::SendError;
 pub struct Rejection {
     /// The result code.
     pub code: u16,
-    /// The cause in words.
+    /// The cause, as readable text.
     pub reason: String,
-    /// The cause with its data. A receipt has none.
+    /// The cause as a structured message. `None` if the failure comes from a receipt.
     pub details: Option<Message>,
 }
 
@@ -109,7 +109,8 @@ impl From<ChainError> for PlanError {
 }
 
 impl PlanError {
-    /// Separates a failure on the ledger from all others.
+    /// Returns the rejection if the action failed on the ledger or in simulation, and otherwise a
+    /// `SendError`.
     pub(crate) fn into_rejection(self) -> Result<Rejection, SendError> {
         match self {
             Self::Rejected(rejection) | Self::Failed(rejection) => Ok(rejection),

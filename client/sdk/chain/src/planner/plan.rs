@@ -64,7 +64,8 @@ impl ChainClient {
 }
 
 impl<'a> Planner<'a> {
-    /// Sets a key that signs too, pays the fee, and lends its permit on a restricted chain.
+    /// Sets the sponsor: a second signer that pays the fee, and whose permit covers the transaction
+    /// on a restricted chain.
     #[must_use]
     pub fn sponsor(self, sponsor: Option<&'a KeyFile>) -> Self {
         Self {
@@ -116,7 +117,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Signs and sends a plan, as [`ChainClient::execute`] does. The receipt can still have a failure.
+    /// Signs and sends a plan, as [`ChainClient::execute`] does. The receipt can still report that
+    /// the action failed.
     ///
     /// # Errors
     ///
@@ -125,6 +127,7 @@ impl<'a> Planner<'a> {
         if plan.unsigned != self.unsigned(plan.action.body.clone()) {
             return Err(InvalidDraft::NotParty.into());
         }
+
         Ok(self
             .chain
             .execute_proven(self.key, self.sponsor, &plan.action, until)
@@ -139,6 +142,7 @@ impl<'a> Planner<'a> {
     pub async fn run(&self, action: impl Into<Provable>) -> Result<Receipt, PlanError> {
         let sent = self.send(self.plan(action).await?, Stage::Final).await?;
         let receipt = sent.acknowledged.into_final()?.receipt;
+
         match (receipt.code, Referenced::repeated_by(&receipt)) {
             (0, None) => Ok(receipt),
             (0, Some(first)) => Ok(self

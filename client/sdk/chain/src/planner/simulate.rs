@@ -12,13 +12,15 @@ use wmall_rbft::PublicKey;
 use super::error::{PlanError, Rejection};
 use crate::ChainClient;
 
-/// Calls `chain_preview`, or the nearest method that a validator of an older release has.
+/// Calls `chain_preview`. Falls back to `simulate` and then `estimate` on validators of older
+/// releases.
 async fn simulate_at(client: &WsClient, transaction: &Bytes) -> Result<PreviewView, ChainError> {
     let is_missing = |error: &CallError| matches!(error, CallError::Call(error) if error.code() == METHOD_NOT_FOUND_CODE);
     match client.preview(transaction.clone()).await {
         Err(error) if is_missing(&error) => {}
         response => return response.map_err(failed),
     }
+
     let simulation = match client.simulate(transaction.clone()).await {
         Err(error) if is_missing(&error) => {
             let EstimateView {
@@ -75,6 +77,7 @@ impl ChainClient {
             details,
             ..
         } = self.preview(unsigned, signers).await?;
+
         if code == 0 {
             return Ok(fee);
         }
@@ -119,6 +122,7 @@ impl ChainClient {
             unsigned,
             signatures,
         }));
+
         let mut outcome = Err(ChainError::Unreachable(
             "the configuration lists no validators".into(),
         ));
@@ -143,6 +147,7 @@ impl ChainClient {
                         .map_err(late)??;
                 Ok::<_, ChainError>((status, simulated))
             };
+
             match response.await {
                 Ok((_, simulated)) if simulated.simulation.code == 0 => return Ok(simulated),
                 Ok((status, _)) if status.is_behind() => {
@@ -156,6 +161,7 @@ impl ChainClient {
                 }
                 Err(error) => outcome = outcome.or(Err(error)),
             }
+
             if witnesses.suffice() {
                 break;
             }

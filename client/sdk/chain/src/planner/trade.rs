@@ -100,8 +100,8 @@ impl Trade {
 impl ChainClient {
     /// Returns what a trade of `units` costs or yields now, without a proof.
     ///
-    /// If the treasury has no price, this returns one that lets no trade through. The planner then reports the cause,
-    /// and a retry still finds its first result.
+    /// If the treasury has no price, this returns a quote that no trade can meet. The planner then
+    /// reports the cause, and a retry of an executed trade still finds the original result.
     ///
     /// # Errors
     ///
@@ -145,7 +145,7 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if the chain's protocol does not have it.
+    /// [`ChainError::NotFound`] if the chain's protocol version does not have the parameter.
     pub async fn parameter(
         &self,
         ModuleParameter { name, .. }: &ModuleParameter,

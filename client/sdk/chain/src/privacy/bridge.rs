@@ -38,11 +38,11 @@ impl ChainClient {
         self.run_query(queries::ChannelPeers {}).await
     }
 
-    /// Returns this chain's connection to the chain `peer`, proven.
+    /// Returns this chain's connection to the chain `peer`, verified by a proof.
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if there is none.
+    /// [`ChainError::NotFound`] if the chains are not connected.
     pub async fn peer(&self, peer: &[u8; 32]) -> Result<Peer, ChainError> {
         let none = || {
             let [own, peer] = [self.network.genesis.id().0.0, *peer].map(|id| Hex(id).to_string());
@@ -91,7 +91,8 @@ impl ChainClient {
         .body()
     }
 
-    /// Brings this chain's record of `peer`'s validators up to date, so that retired ones are no longer trusted.
+    /// Updates this chain's record of `peer`'s validators, so that retired validators are no longer
+    /// trusted.
     ///
     /// # Errors
     ///
@@ -100,8 +101,10 @@ impl ChainClient {
         if peer.newest_final().await.is_none_or(|height| height == 0) {
             return Ok(());
         }
+
         let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
-        // An idle peer has no block of its new epoch yet.
+        // An idle peer has no block in its new epoch yet, so also submit the checkpoint that ended
+        // the old epoch.
         if self.follow_to(peer, key, &certified).await? && certified.is_last_of_its_epoch() {
             let follow = Act::Follow {
                 peer: peer.network.genesis.id().0.0,
@@ -112,7 +115,8 @@ impl ChainClient {
         Ok(())
     }
 
-    /// Follows `peer` to the epoch of a checkpoint. Returns false if this chain is already beyond that epoch.
+    /// Advances this chain's record of `peer`'s validators to the epoch of `certified`. Returns
+    /// false if the record is already beyond that epoch.
     async fn follow_to(
         &self,
         peer: &Self,
@@ -126,11 +130,13 @@ impl ChainClient {
             .network
             .light_at(&*peer.nearest().await?, epoch)
             .await?;
+
         for end in ends
             .iter()
             .filter(|end| (known..epoch).contains(&end.checkpoint.epoch.0))
         {
-            // This fails if another relay was faster. Any other failure shows in the next step.
+            // The result code is ignored, because the action fails if another relay was faster. Any
+            // other failure shows in the next step.
             self.act(
                 key,
                 Act::Follow {
@@ -141,6 +147,7 @@ impl ChainClient {
             )
             .await?;
         }
+
         Ok(known <= epoch)
     }
 
@@ -158,7 +165,7 @@ impl ChainClient {
         .map(drop)
     }
 
-    /// Returns a proof of an entry of this chain that `verifier` accepts.
+    /// Proves an entry of this chain against a checkpoint that the chain `verifier` accepts.
     async fn entry_for(
         &self,
         verifier: &Self,
@@ -169,7 +176,8 @@ impl ChainClient {
         if verifier.follow_to(self, key, &proven.0.0).await? {
             return Ok(proven);
         }
-        // The verifier has the end of an epoch, and this chain has been idle since.
+
+        // The verifier already expects the next epoch, in which this idle chain has no block yet.
         self.advance(key).await?;
         self.newest_entry(entry).await
     }
@@ -200,6 +208,7 @@ impl ChainClient {
         let is_settleable = |((certified, _), claimed): &ProvenEntry| {
             claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
         };
+
         let mut obstacle = "no certified block has it yet".into();
         if !peer
             .newest_entry(&claim)
@@ -224,10 +233,12 @@ impl ChainClient {
                 obstacle = explain(claimed.receipt.code);
             }
         }
+
         let failed =
             |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
         let outcome = Some(peer.entry_for(self, key, &claim).await?).filter(is_settleable);
         let (proof, claimed) = outcome.ok_or_else(|| failed("claim", obstacle))?;
+
         let mut proof = encode(&proof);
         if self.link(&transfer.peer).await?.own != own {
             let mut all = Vec::new();
@@ -241,6 +252,7 @@ impl ChainClient {
             }
             proof = encode(&all);
         }
+
         let code = self
             .act(key, Act::Settle { id, proof }.body())
             .await?
@@ -249,6 +261,7 @@ impl ChainClient {
         if code != 0 && self.newest_entry(&sent).await?.1.is_some() {
             return Err(failed("settle", explain(code)));
         }
+
         Ok(if claimed.is_some() {
             Relayed::Delivered
         } else {
@@ -260,7 +273,7 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// Fails if no validator responds, or the token may not see this.
+    /// Fails if no validator responds, or the access token does not permit the read.
     pub async fn link(&self, peer: &[u8; 32]) -> Result<Link, ChainError> {
         let stored = if self.protocol().await? >= 4 {
             self.latest_entry(&LINKS, peer).await?
@@ -270,11 +283,12 @@ impl ChainClient {
         Ok(stored.unwrap_or(Link::new(self.genesis().id().0.0, *peer)))
     }
 
-    /// Returns the decision that points this chain's bridge at `peer`, if the bridge still trusts a predecessor of it.
+    /// Returns the council decision that points this chain's bridge at `peer`, if the bridge still
+    /// trusts a predecessor of `peer`.
     ///
     /// # Errors
     ///
-    /// Fails if no validator responds, or the token may not see this.
+    /// Fails if no validator responds, or the access token does not permit the read.
     pub async fn repointing(&self, peer: &Self) -> Result<Option<Body>, ChainError> {
         let successor = peer.genesis().id().0.0;
         for id in peer.lineage().await? {
@@ -282,9 +296,11 @@ impl ChainClient {
                 Err(ChainError::NotFound(_)) => continue,
                 found => drop(found?),
             }
+
             if id != successor && peer.link(&self.link(&id).await?.own).await?.own == successor {
                 return Ok(None);
             }
+
             let validators = peer
                 .genesis()
                 .validators

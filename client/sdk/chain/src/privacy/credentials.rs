@@ -32,7 +32,8 @@ fn signed_messages(week: u64, values: &[String]) -> Vec<Vec<u8>> {
         .collect()
 }
 
-/// A holder's certificates with its secret. Whoever has this can act under the holder's pseudonyms.
+/// A holder's certificates and secret. Anyone who has this file can act under the holder's
+/// pseudonyms.
 #[derive(Clone, Encode, Decode)]
 pub struct CredentialFile {
     chain: [u8; 32],
@@ -55,13 +56,13 @@ impl CredentialFile {
             .filter(Self::is_valid)
     }
 
-    /// Returns whether this file has the secret of `old`, for the same issuer, and so can replace it.
+    /// Returns whether this file can replace `old`: both have the same chain, issuer and secret.
     pub fn renews(&self, old: &Self) -> bool {
         (self.chain, self.issuer, encode(&self.secret))
             == (old.chain, old.issuer, encode(&old.secret))
     }
 
-    /// Returns the certificates: for one week, or two.
+    /// Returns the certificates, which cover one or two weeks.
     pub fn certificates(&self) -> &[WeeklyCertificate] {
         &self.certificates
     }
@@ -85,11 +86,11 @@ impl CredentialFile {
 }
 
 impl ChainClient {
-    /// Returns an issuer of credentials, proven.
+    /// Returns an issuer of credentials, verified by a proof.
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if the account is none.
+    /// [`ChainError::NotFound`] if the account is not an issuer.
     pub async fn issuer(&self, account: &AccountId) -> Result<Issuer, ChainError> {
         let none = || {
             ChainError::NotFound(format!(
@@ -100,11 +101,11 @@ impl ChainClient {
         self.table_entry(&ISSUERS, account).await?.ok_or_else(none)
     }
 
-    /// Returns a purpose with its votes, proven.
+    /// Returns a purpose with its votes, verified by a proof.
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if there is none.
+    /// [`ChainError::NotFound`] if the purpose does not exist.
     pub async fn purpose(&self, id: &PurposeId) -> Result<Purpose, ChainError> {
         let none = || {
             ChainError::NotFound(format!(
@@ -152,6 +153,7 @@ impl ChainClient {
             .seal_message(BACKUP_INFO, &secret);
         let backup = backup
             .ok_or_else(|| ChainError::Refused("cannot encrypt the holder's secret".into()))?;
+
         Ok(Act::Apply {
             issuer,
             request,
@@ -173,6 +175,7 @@ impl ChainClient {
     ) -> Result<WeeklyCertificate, ChainError> {
         let request = self.holder(&key.account(), &holder).await?.request;
         let header = header(&self.network.genesis.id().0.0, &key.account());
+
         let registered = self.issuer(&key.account()).await?.key;
         let issuer = IssuerKey::of_seed(&key.seed())
             .ok()
@@ -183,6 +186,7 @@ impl ChainClient {
                     .into(),
             )
         })?;
+
         let signature = issuer.sign(&request, &header, &signed_messages(week, &values));
         let signature =
             signature.map_err(|why| ChainError::Refused(format!("{}: {why}", holder.address())))?;
@@ -199,7 +203,8 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if the holder has no current certificate, [`ChainError::NotProven`] if that is invalid.
+    /// [`ChainError::NotFound`] if the holder has no current certificate, [`ChainError::NotProven`]
+    /// if a certificate is invalid.
     pub async fn credential(
         &self,
         key: &KeyFile,
@@ -211,12 +216,14 @@ impl ChainClient {
             mut certificates,
             ..
         } = self.holder(&issuer, &key.account()).await?;
+
         certificates.retain(|certificate| certificate.week >= week_of(now_ms()));
         if certificates.is_empty() {
             return Err(ChainError::NotFound(
                 "the issuer has not certified this account for this week or the next".into(),
             ));
         }
+
         let secret = key
             .lineage()
             .find_map(|key| ReaderKey::of_account(&key).open_message(BACKUP_INFO, &backup))
@@ -232,8 +239,9 @@ impl ChainClient {
             .ok_or_else(|| ChainError::NotProven("the issuer's signature is invalid".into()))
     }
 
-    /// Builds the action that makes its sender the holder's session for a purpose. Send it with [`Self::execute_proven`]
-    /// from a fresh account, whose fee the holder's known account does not pay.
+    /// Builds the action that enrols its sender as the holder's session account for a purpose. Send
+    /// it with [`Self::execute_proven`] from a fresh account, and do not pay the fee from the
+    /// holder's known account.
     ///
     /// # Errors
     ///
@@ -252,12 +260,14 @@ impl ChainClient {
                 terms.issuer.address()
             )));
         }
+
         let certificate = file
             .certificates
             .iter()
             .find(|certificate| certificate.week == week);
         let certificate = certificate
             .ok_or_else(|| unfit("is not for this week; run `wmall credential fetch` again"))?;
+
         let mut disclosed = vec![0];
         for (at, (required, value)) in terms.requires.iter().zip(&certificate.values).enumerate() {
             match required {
@@ -270,11 +280,15 @@ impl ChainClient {
                 None => {}
             }
         }
+
         let credential = file.credential(certificate);
         let context = purpose.context(&file.chain);
+        // A trial proof gives the pseudonym and the proof's length. `prover` makes the real proof
+        // later.
         let (pseudonym, sample) = credential
             .show(&[0; 32], &context, &disclosed)
             .map_err(refused)?;
+
         let issuer = file.issuer;
         let issuer_key = file.issuer_key.clone();
         let proof = vec![0; sample.len()];
@@ -288,6 +302,7 @@ impl ChainClient {
             proof,
         })
         .body();
+
         let prover =
             Arc::new(move |binding: &_| Ok(credential.show(binding, &context, &disclosed)?.1));
         Ok(Provable {

@@ -29,17 +29,17 @@ use crate::signing::Provable;
 const MAX_PAGES: usize = 1024;
 const CONCURRENT_PROOFS: usize = 8;
 
-/// A note that its owner has opened.
+/// A note that its owner has decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct OwnNote {
-    /// Its number.
+    /// The note's number.
     #[serde(with = "Decimal")]
     pub id: u64,
-    /// Its asset.
+    /// The note's asset.
     pub asset: AssetId,
-    /// The account that created it.
+    /// The account that created the note.
     pub from: AccountId,
-    /// Its amount.
+    /// The note's amount.
     #[serde(with = "Decimal")]
     pub units: u64,
     #[serde(skip)]
@@ -56,14 +56,14 @@ pub struct AuditedNote {
     pub units: u64,
 }
 
-/// What to do with a number of units.
+/// The kind of a hidden payment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payment {
-    /// Moves them from the public balance into a note.
+    /// Moves units from the public balance into a note.
     Shield,
-    /// Pays them to an account, hidden.
+    /// Pays a hidden amount to an account.
     Transfer(AccountId),
-    /// Moves them from notes to the public balance.
+    /// Moves units from notes to the public balance.
     Unshield,
 }
 
@@ -78,7 +78,8 @@ fn seal(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
         .ok_or_else(|| ChainError::Refused(format!("cannot encrypt to {reader}")))
 }
 
-/// Returns `None` unless `sealed` is for this reader, and is the commitment's true opening.
+/// Decrypts a note's opening. Returns `None` unless `sealed` is encrypted to `key` and matches the
+/// commitment.
 fn open(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
     let message = key
         .lineage()
@@ -96,12 +97,14 @@ fn choose(mut notes: Vec<OwnNote>, units: u64) -> Result<(Vec<OwnNote>, u64), Ch
     notes.sort_by_key(|note| Reverse(note.units));
     let count = notes.iter().filter(|note| note.units > 0).count();
     let mut sum = 0u64;
+
     notes.retain(|note| {
         let is_needed = sum < units;
         sum = sum.saturating_add(if is_needed { note.units } else { 0 });
         is_needed || note.units == 0
     });
     notes.truncate(MAX_INPUTS);
+
     let covered = notes
         .iter()
         .fold(0u64, |sum, note| sum.saturating_add(note.units));
@@ -130,8 +133,8 @@ impl AuditedNote {
     }
 }
 
-/// Returns a seed from which the sender can later confirm the amount that it paid: the random bytes, four bytes that
-/// mark this format, and a hash of the amount.
+/// Returns a seed for the change note, from which the sender can later confirm the amount paid. The
+/// seed consists of the random bytes, four bytes that mark this format, and a hash of the amount.
 fn seed_for_change(random: [u8; 20], paid: u64) -> [u8; 32] {
     let mark = blake3::derive_key("wmall 2026 change seed v1", &random);
     let amount = blake3::keyed_hash(&mark, &paid.to_le_bytes());
@@ -140,7 +143,8 @@ fn seed_for_change(random: [u8; 20], paid: u64) -> [u8; 32] {
 }
 
 impl ChainClient {
-    /// Whether the first use of a reference was this payment. Returns `None` if its hidden amount cannot be compared.
+    /// Returns whether `first`, the first use of a reference, was the same payment. Returns `None`
+    /// if the hidden amounts cannot be compared.
     pub async fn is_same_hidden(
         &self,
         key: &KeyFile,
@@ -157,6 +161,7 @@ impl ChainClient {
         let payee = wmall_chain_runtime::shielded::payee(&key.account(), recipient);
         let is_same =
             first.content == wmall_chain_runtime::shielded::reference_content(asset, payee, public);
+
         if is_same && payee.is_some() {
             self.paid_hidden(key, first, units).await
         } else {
@@ -175,12 +180,15 @@ impl ChainClient {
             .pointer_mut("/decoded/transaction/action/move/outputs")?
             .take();
         let change = serde_json::from_value::<Vec<Output>>(outputs).ok()?.pop()?;
+
         let seed = open(key, &change.commitment, &change.for_owner)?.seed;
         let expected = seed_for_change(*seed.first_chunk()?, units);
+        // The first 24 bytes are the random part and the format mark. If they differ, the seed
+        // holds no amount.
         (seed[..24] == expected[..24]).then_some(seed == expected)
     }
 
-    /// Returns an asset's pool, proven.
+    /// Returns an asset's pool, verified by a proof.
     ///
     /// # Errors
     ///
@@ -221,12 +229,14 @@ impl ChainClient {
                 ));
             }
             from = next;
+
             let opened = page.into_iter().filter_map(|note| {
                 Some((
                     open(key, &note.output.commitment, &note.output.for_owner)?,
                     note,
                 ))
             });
+
             // Anyone can encrypt an opening, so only the state shows that a note exists.
             let prove = async |(Opening { units, seed }, note): (Opening, HiddenNote)| {
                 let stored = self
@@ -241,6 +251,7 @@ impl ChainClient {
                     seed,
                 }))
             };
+
             let proofs: Vec<_> = opened.map(prove).collect();
             let proven: Vec<_> = stream::iter(proofs)
                 .buffered(CONCURRENT_PROOFS)
@@ -248,16 +259,18 @@ impl ChainClient {
                 .await?;
             own.extend(proven.into_iter().flatten());
         }
+
         Ok(own)
     }
 
-    /// Builds a hidden payment of the key's account, for [`Self::execute_proven`]. If the asset has an auditor, use
-    /// [`Self::draft_proven`] instead. A `reference` makes the payment count once.
+    /// Builds a hidden payment from the key's account, for [`Self::execute_proven`]. If the asset
+    /// has an auditor, use [`Self::draft_proven`] instead. A `reference` makes the payment
+    /// idempotent.
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if the asset has no pool, or a party no reader key. [`ChainError::Refused`] if the notes do
-    /// not cover the amount.
+    /// [`ChainError::NotFound`] if the asset has no pool, or a party has no reader key.
+    /// [`ChainError::Refused`] if the notes do not cover the amount.
     pub async fn hidden_payment(
         &self,
         key: &KeyFile,
@@ -278,7 +291,9 @@ impl ChainClient {
                 units,
             )?,
         };
-        // A transfer has change even if that is zero. Otherwise its amount would be known to equal that of its inputs.
+
+        // A transfer creates a change note even for zero change. Otherwise observers would know
+        // that the amount equals the sum of the inputs.
         let amounts = match payment {
             Payment::Transfer(to) if to == sender => vec![(sender, units.saturating_add(change))],
             Payment::Transfer(to) => vec![(to, units), (sender, change)],
@@ -288,6 +303,7 @@ impl ChainClient {
             Some(auditor) => Some(self.reader_of(auditor).await?),
             None => None,
         };
+
         let mut openings = Vec::new();
         let mut outputs = Vec::new();
         let change_seed = seed_for_change(random::bytes(), units);
@@ -321,6 +337,7 @@ impl ChainClient {
             });
             openings.push(opening);
         }
+
         let spent = Vec::from_iter(inputs.iter().map(|note| Opening {
             units: note.units,
             seed: note.seed,
@@ -340,6 +357,7 @@ impl ChainClient {
             auditor,
             reference,
         };
+
         let prover =
             Arc::new(move |binding: &_| amount::prove(binding, &openings, random::bytes()));
         Ok(Provable {
@@ -363,6 +381,7 @@ mod tests {
         };
         let sealed = seal(ReaderKey::of_account(&reader).id(), &opening).unwrap();
         let commitment = opening.commitment();
+
         assert_eq!(
             (sealed.len(), open(&reader, &commitment, &sealed)),
             (wmall_chain_runtime::shielded::SEALED_BYTES, Some(opening))
@@ -371,6 +390,7 @@ mod tests {
             open(&KeyFile::generate().unwrap(), &commitment, &sealed),
             None
         );
+
         let boast = ReaderKey::of_account(&reader).id().seal_message(
             &info(&commitment),
             &[&700u64.to_le_bytes()[..], &[1; 32]].concat(),
@@ -392,6 +412,7 @@ mod tests {
                 .map_err(|why| why.to_string())?;
             Ok::<_, String>((Vec::from_iter(notes.iter().map(|note| note.units)), change))
         };
+
         assert_eq!(chosen(&[1, 0, 5, 3], 7), Ok((vec![5, 3, 0], 1)));
         assert!(chosen(&[1, 2], 4).unwrap_err().contains("too low"));
         assert!(chosen(&[1; 20], 17).unwrap_err().contains("merge"));

@@ -1,11 +1,13 @@
-//! Private records: age files in the store, each with a salted commitment on the chain.
+//! Private records: files in the store that are encrypted with `age`, each with a salted commitment
+//! on the chain.
 //!
 //! A file holds the salt and the content, and is encrypted to the collection's owner. The object's attributes hold the
 //! file's key, wrapped for the members. A change of members therefore changes only metadata, and every backup of the
 //! metadata still finds the files.
 //!
-//! Release 0.2.0 knows no wrapped keys. Unless a collection has the marker object, its files are also encrypted to the
-//! members, and must be rewritten when one is removed.
+//! Release 0.2.0 does not support wrapped keys. Unless a collection has the marker object
+//! (`IMMUTABLE`), its files are therefore also encrypted directly to the members, and must be
+//! rewritten when a member is removed.
 
 mod recover;
 
@@ -28,13 +30,15 @@ use crate::{ChainClient, Claim, verify_proof_file};
 
 /// Maximum size of a record's content, in bytes.
 pub const MAX_PRIVATE_BYTES: u64 = 64 << 20;
-/// More than age adds to that content, for the largest collection.
+/// Upper bound on the bytes that `age` encryption adds to a record, even in a collection with the
+/// most members.
 const MAX_OVERHEAD: u64 = 1 << 20;
 const MAGIC: &[u8] = b"wmall disclosure 1\n";
 
 /// Name of the attribute with the wrapped key. It is not valid in HTTP, so no gateway sends it.
 const WRAPPED_KEY: &str = "wmall record key";
-/// Name of the marker object.
+/// Name of the marker object, whose presence means that new files are encrypted directly to the
+/// owner only.
 const IMMUTABLE: &str = "immutable";
 
 /// Why the records' keys are passed to the members again.
@@ -43,17 +47,19 @@ const IMMUTABLE: &str = "immutable";
 pub enum Regrant {
     /// A member was added. No file changes.
     Added,
-    /// A member was removed. Rewrites the files that it could decrypt directly, and purges all earlier versions.
+    /// A member was removed. Rewrites the files that the member could decrypt directly, and purges
+    /// all earlier versions.
     Removed,
     /// A member runs release 0.2.0. Rewrites every file, and encrypts later ones directly to the members too.
     Rewrite,
 }
 
-/// Who can decrypt the files that are written now.
+/// The readers to which new files are encrypted.
 struct Audience {
     /// The members, the owner first.
     readers: Vec<ReaderId>,
-    /// How many of them a file is encrypted to directly.
+    /// How many of the first `readers` a file is encrypted to directly. The rest use the wrapped
+    /// key.
     direct: usize,
     /// Whether the store can hold wrapped keys.
     wraps: bool,
@@ -125,15 +131,17 @@ impl Disclosure {
         let parts = parts
             .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
         let (head, content) = parts.ok_or_else(|| invalid("this is not a disclosure file"))?;
-        // A record of a predecessor is followed by that chain's id.
+        // If the record was made on a predecessor chain, the header ends with that chain's id.
         let (Self { salt, proof }, origin) = wmall_ledger::decode(head)
             .or_else(|_| wmall_ledger::decode(head).map(|head| (head, genesis.id().0.0)))?;
+
         let proven = verify_proof_file(&proof, genesis)?
             .pop()
             .filter(|proven| matches!(proven.claim, Claim::PrivateRecord { .. }));
         let record =
             proven.and_then(|proven| serde_json::from_value::<PrivateRecord>(proven.value).ok());
         let record = record.ok_or_else(|| invalid("the proof shows no private record"))?;
+
         if commitment(
             &origin,
             (&record.collection, &record.author),
@@ -162,11 +170,11 @@ pub struct PrivateRecords<'a> {
 }
 
 impl ChainClient {
-    /// Returns a collection of private records, proven.
+    /// Returns a collection of private records, verified by a proof.
     ///
     /// # Errors
     ///
-    /// [`ChainError::NotFound`] if there is none.
+    /// [`ChainError::NotFound`] if the collection does not exist.
     pub async fn collection(&self, name: &str) -> Result<Collection, ChainError> {
         let none = || {
             ChainError::NotFound(format!(
@@ -218,6 +226,7 @@ impl<'a> PrivateRecords<'a> {
                 "create another collection",
             )
         };
+
         Ok(Self {
             chains: chain.lineage().await?,
             store,
@@ -262,6 +271,7 @@ impl<'a> PrivateRecords<'a> {
                 reader => readers.push(reader?),
             }
         }
+
         let wraps = self.store.supports_attributes().await?;
         let is_immutable = match self
             .store
@@ -271,6 +281,7 @@ impl<'a> PrivateRecords<'a> {
             Err(missing) if missing.code() == ErrorCode::NotFound => false,
             found => found.map(|_| wraps)?,
         };
+
         Ok(Audience {
             direct: if is_immutable { 1 } else { readers.len() },
             readers,
@@ -297,6 +308,7 @@ impl<'a> PrivateRecords<'a> {
                 .await
                 .map(drop)?);
         }
+
         let wrapped = file
             .key
             .wrap(&audience.readers)
@@ -305,6 +317,7 @@ impl<'a> PrivateRecords<'a> {
             etag: String::new(),
             headers: vec![(WRAPPED_KEY.into(), wrapped)],
         };
+
         let mut writer = self.store.writer(options).await?;
         writer.write(&file.stored).await?;
         Ok(writer.finish(Purpose::Object, attributes).await.map(drop)?)
@@ -324,6 +337,7 @@ impl<'a> PrivateRecords<'a> {
                 "use a sealed bucket",
             ));
         }
+
         let salt = wmall_base::random::bytes();
         let id = commitment(
             &self.chain.genesis().id().0.0,
@@ -331,6 +345,7 @@ impl<'a> PrivateRecords<'a> {
             &salt,
             content,
         );
+
         let audience = self.audience().await?;
         self.write(
             &id,
@@ -342,7 +357,7 @@ impl<'a> PrivateRecords<'a> {
         .map(|()| id)
     }
 
-    /// Returns a record, proven.
+    /// Returns a record, verified by a proof.
     async fn record(&self, id: &[u8; 32]) -> Result<PrivateRecord, PrivateError> {
         let record = self
             .chain
@@ -367,6 +382,7 @@ impl<'a> PrivateRecords<'a> {
                 "only its commitment remains",
             ));
         }
+
         let (download, attributes) = self
             .store
             .get_with_attributes(&self.bucket, &self.object(id)?)
@@ -381,7 +397,8 @@ impl<'a> PrivateRecords<'a> {
         }
     }
 
-    /// Returns the id of each chain, with the commitment that a salt and its content have there.
+    /// Returns the id of this chain and of each predecessor, paired with the commitment to `plain`
+    /// (salt and content) on that chain.
     fn commitments(
         &self,
         author: &AccountId,
@@ -411,9 +428,11 @@ impl<'a> PrivateRecords<'a> {
         if download.length() > MAX_PRIVATE_BYTES + MAX_OVERHEAD {
             return Err(altered());
         }
+
         let id = download.manifest().id();
         let mut stored = Vec::new();
         download.copy_to(&mut stored, None).await?;
+
         let open = |reader: ReaderKey| {
             FileKey::of(&stored, &reader).or_else(|| FileKey::from_wrapped(wrapped?, &reader))
         };
@@ -428,6 +447,7 @@ impl<'a> PrivateRecords<'a> {
                     "the collection's owner must run `wmall private grant` for it",
                 )
             })?;
+
         Ok(Opened {
             id,
             plain: key.decrypt(&stored).ok_or_else(altered)?,
@@ -458,6 +478,7 @@ impl<'a> PrivateRecords<'a> {
                 id: *id,
             }])
             .await?;
+
         let mut head = wmall_ledger::encode(&Disclosure {
             salt: std::array::from_fn(|at| plain[at]),
             proof,
@@ -476,6 +497,7 @@ impl<'a> PrivateRecords<'a> {
             &plain[32..],
         ]
         .concat();
+
         Disclosure::verify(&file, self.chain.genesis())?;
         Ok(file)
     }
@@ -492,7 +514,7 @@ impl<'a> PrivateRecords<'a> {
         self.regrant(Regrant::Removed, failed).await
     }
 
-    /// Stores a record again, for the audience.
+    /// Stores a record again so that `audience` can read it, re-encrypting the file if necessary.
     async fn pass_on(
         &self,
         id: &[u8; 32],
@@ -514,6 +536,7 @@ impl<'a> PrivateRecords<'a> {
         } else {
             audience.encrypt(&opened.plain)?
         };
+
         self.write(id, audience, &file, condition).await?;
         if why == Regrant::Removed {
             self.purge_versions(&self.object(id)?).await
@@ -522,8 +545,8 @@ impl<'a> PrivateRecords<'a> {
         }
     }
 
-    /// Gives the keys of all records to exactly the current members. Returns how many records there were, and passes
-    /// the ones that cannot be read or replaced to `failed`.
+    /// Gives the keys of all records to exactly the current members. Returns the number of records
+    /// updated, and calls `failed` for each record that cannot be read or replaced.
     ///
     /// # Errors
     ///
@@ -536,6 +559,7 @@ impl<'a> PrivateRecords<'a> {
         if why == Regrant::Rewrite {
             self.remove(&self.named(IMMUTABLE)?).await?;
         }
+
         let audience = self.audience().await?;
         let mut after = None;
         let mut count = 0;
@@ -545,9 +569,11 @@ impl<'a> PrivateRecords<'a> {
                 return Ok(count);
             };
             after = Some(last.id);
+
             for PrivateRecord { id, .. } in page.iter().filter(|record| record.purged_ms.is_none())
             {
-                // The condition keeps a record that is purged meanwhile from coming back.
+                // The write is conditional, so that it cannot recreate a record that is purged
+                // concurrently.
                 let again = async {
                     let opened = self.read_file(id).await?;
                     let condition = Condition::Match(opened.id);
@@ -564,7 +590,7 @@ impl<'a> PrivateRecords<'a> {
         }
     }
 
-    /// Deletes a record's file and its earlier versions for good. It is safe to repeat.
+    /// Permanently deletes a record's file and its earlier versions. It is safe to repeat.
     ///
     /// # Errors
     ///
@@ -590,6 +616,7 @@ impl<'a> PrivateRecords<'a> {
         let Err(error) = self.store.purge_versions(&self.bucket, name).await else {
             return Ok(());
         };
+
         // Without an undelete period or versioning, the versions expire by themselves within seconds.
         let expires = error.code() == ErrorCode::Denied
             && self

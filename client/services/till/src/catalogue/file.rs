@@ -16,6 +16,7 @@ use crate::rows::{Layout, Rows, UNUSED, is_total, renamed};
 use crate::sale::id;
 use crate::text::FileOptions;
 
+/// The columns that a catalogue can have, by their default header names.
 const ROLES: [&str; 12] = [
     "sku",
     "price",
@@ -32,8 +33,9 @@ const ROLES: [&str; 12] = [
 ];
 const MAX_ROWS: usize = 200_000;
 const MAX_BYTES: u64 = 256 << 20;
-/// Numbers are read with nine decimals. A price has four, and a count none.
+/// Numbers are parsed with nine decimals. Dividing by this leaves the four decimals of a price.
 const PRICE_SCALE: i128 = 100_000;
+/// Dividing a parsed number by this leaves a whole count.
 const COUNT_SCALE: i128 = 1_000_000_000;
 pub(super) const ROW_HINT: &str = "correct the row; docs/guides/shop.md lists the columns";
 
@@ -47,7 +49,8 @@ impl Default for CatalogueColumns {
     }
 }
 
-/// Parses a list such as `sku=stock_code,name=title`. A column that gets another role loses its own.
+/// Parses a list such as `sku=stock_code,name=title`. A column that is mapped to another role loses
+/// its default role: with `name=description`, no description is read.
 impl FromStr for CatalogueColumns {
     type Err = String;
 
@@ -66,12 +69,13 @@ impl FromStr for CatalogueColumns {
     }
 }
 
-/// What a row says. `None` stands for an empty cell, which changes nothing.
+/// A parsed row. `None` stands for an empty cell, which changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) sku: String,
     pub(super) price: Option<u64>,
     pub(super) stock: Option<u32>,
+    /// `Some(None)` removes the limit.
     pub(super) limit: Option<Option<u32>>,
     pub(super) return_days: Option<u16>,
     pub(super) product: Option<String>,
@@ -95,14 +99,15 @@ pub struct CatalogueTotals {
     pub skipped: Vec<String>,
     /// Sum of the column `stock`.
     pub stock: u64,
-    /// That stock at the file's prices, in units of POINT.
+    /// The value of the stock at the file's prices, in units of POINT.
     #[serde(with = "Decimal")]
     pub stock_value: u64,
     /// The columns that are not read, and so never reach the ledger.
     pub ignored_columns: Vec<String>,
 }
 
-/// Returns a cell's text. The word `none` gives an empty text, which removes a value.
+/// Returns a cell's text, or `None` if the cell is empty. The word `none` becomes an empty string,
+/// which removes the current value.
 fn removable(text: String) -> Option<String> {
     (!text.is_empty()).then(|| {
         if text.eq_ignore_ascii_case("none") {
@@ -156,7 +161,7 @@ fn exact<T: TryFrom<i128>>(
         .transpose()
 }
 
-/// Completes a row whose four numbers have been read.
+/// Parses and validates a row's fields, given its four parsed numbers.
 fn row(
     fields: [String; 12],
     [price, stock, limit, days]: [Option<i128>; 4],
@@ -175,6 +180,7 @@ fn row(
         description,
         image,
     ] = fields;
+
     let limit = exact(
         limit,
         COUNT_SCALE,
@@ -209,6 +215,9 @@ fn row(
         description: removable(description),
         images: removable(image).map(|text| items(&text).map(Into::into).collect()),
     };
+
+    // Check the row against the ledger's rules for listings, with placeholders for the missing
+    // values.
     let sku = row.sku.clone();
     let name = row.variant.clone().unwrap_or_default();
     let text = |cell: &Option<String>| cell.clone().unwrap_or_else(|| "unchanged".into());
@@ -240,6 +249,7 @@ fn row(
     Ok(row)
 }
 
+/// Replaces "the amount" in an error message with the column's role.
 fn in_column(mut error: TillError, role: &str) -> TillError {
     if let TillError::Invalid { why, .. } = &mut error {
         *why = why.replacen("the amount", &format!("the {role}"), 1);
@@ -247,7 +257,7 @@ fn in_column(mut error: TillError, role: &str) -> TillError {
     error
 }
 
-/// Returns the rows with their lines, and their totals.
+/// Reads a catalogue file. Returns the rows with their line numbers, and their totals.
 pub(super) fn read(
     input: impl Read,
     columns: &CatalogueColumns,
@@ -268,6 +278,7 @@ pub(super) fn read(
     if input.limit() == 0 {
         return Err(invalid(1, "the file has more than 256 MiB", "split it"));
     }
+
     findings.encoding = rows.encoding;
     let bad = &mut findings.bad_rows;
     let is_renamed =
@@ -285,6 +296,7 @@ pub(super) fn read(
             "correct --columns",
         ));
     }
+
     let mut notation = Notation::new(options.decimal, ROW_HINT);
     let mut totals = CatalogueTotals {
         ignored_columns: rows.ignored(),
@@ -294,6 +306,7 @@ pub(super) fn read(
         let Some((line, fields)) = bad.keep(next)? else {
             continue;
         };
+
         let [sku, .., name, _, _, _, _] = &fields;
         if if sku.is_empty() {
             fields.iter().any(|text| is_total(text))
@@ -305,6 +318,7 @@ pub(super) fn read(
             }
             continue;
         }
+
         if raw.len() == MAX_ROWS {
             return Err(invalid(
                 line,
@@ -312,6 +326,7 @@ pub(super) fn read(
                 "split it",
             ));
         }
+
         let mut numbers = [None; 4];
         for ((number, text), role) in numbers.iter_mut().zip(&fields[1..]).zip(&ROLES[1..]) {
             if !(text.is_empty() || *role == "limit" && text.eq_ignore_ascii_case("none")) {
@@ -321,6 +336,7 @@ pub(super) fn read(
         }
         raw.push((line, fields, numbers));
     }
+
     let mut all = Vec::<(u64, Row)>::new();
     let mut seen = BTreeMap::new();
     let Some(mark) = bad.keep(notation.mark())? else {
@@ -350,6 +366,7 @@ pub(super) fn read(
             }
         }
     }
+
     findings.preview.extend(all.iter().take(PREVIEW).map(
         |(
             line,

@@ -56,7 +56,8 @@ impl Cell<'_> {
         self.text.parse().ok().map(|FileId(id)| FileHash(id))
     }
 
-    /// Only images below `directory` are read, so a supplier's catalogue cannot publish another file of this machine.
+    /// Returns the bytes of the description or the image. Only images below `directory` are read,
+    /// so a supplier's catalogue cannot publish other files from this machine.
     fn content(self, line: u64, directory: Option<&Path>) -> Result<Vec<u8>, TillError> {
         let bad = |why: &str| {
             invalid(
@@ -65,12 +66,14 @@ impl Cell<'_> {
                 ROW_HINT,
             )
         };
+
         if !self.is_image {
             let fits = self.text.len() as u64 <= MAX_DESCRIPTION_BYTES;
             return fits
                 .then(|| self.text.clone().into())
                 .ok_or_else(|| invalid(line, "the description has more than 64 KiB", ROW_HINT));
         }
+
         let directory =
             directory.ok_or_else(|| bad("is not a CID; `wmall mall import` can upload files"))?;
         let relative = PathBuf::from(self.text.replace('\\', "/"));
@@ -86,6 +89,7 @@ impl Cell<'_> {
                 "does not exist in the catalogue's directory, and is not a CID",
             ));
         }
+
         let mut bytes = Vec::new();
         let read = std::fs::File::open(path)
             .and_then(|file| file.take(MAX_IMAGE_BYTES + 1).read_to_end(&mut bytes));
@@ -98,7 +102,7 @@ impl Cell<'_> {
     }
 }
 
-/// Returns each different cell with a line that has it.
+/// Returns each distinct description or image cell, with the first line on which it appears.
 fn cells(rows: &[(u64, Row)]) -> BTreeMap<Cell<'_>, u64> {
     let mut all = BTreeMap::new();
     for (line, row) in rows.iter().rev() {
@@ -137,10 +141,13 @@ async fn store(
     if let Some(id) = cell.id() {
         return Ok(id);
     }
+
     let hint = "name a bucket of the store for descriptions and images with --bucket";
     let (client, bucket) =
         target.ok_or_else(|| invalid(line, "a description or an image must be stored", hint))?;
-    // The name follows from the content, so a new version does not replace a file that the ledger still cites.
+
+    // The name is derived from the content, so a new version does not replace a file that the
+    // ledger still refers to.
     let bytes = cell.content(line, directory)?;
     let name = format!("products/{}", blake3::hash(&bytes)).parse().ok();
     let options = PutOptions {
@@ -153,7 +160,8 @@ async fn store(
         .map_err(|source| TillError::Store { line, source })
 }
 
-/// Stores the descriptions and images that are not CIDs, and returns the ids of all.
+/// Stores the descriptions and images that are not CIDs already, and returns the id of every
+/// description and image.
 pub(super) async fn upload(
     rows: &[(u64, Row)],
     target: Option<&(Client, BucketName)>,
@@ -170,6 +178,7 @@ pub(super) async fn upload(
         .buffered(CONCURRENT_UPLOADS)
         .try_collect()
         .await?;
+
     for (Cell { is_image, text }, id) in cells.into_keys().zip(ids) {
         (if is_image {
             &mut files.images

@@ -1,7 +1,7 @@
 //! Updates a shop's catalogue from a CSV or xlsx file.
 //!
-//! The whole file is checked before anything is sent. Only products that differ from the chain are sent, so running an
-//! import again completes one that was interrupted.
+//! The whole file is checked before anything is sent. Only products that differ from the chain are
+//! sent, so an interrupted import can be completed by running it again.
 
 mod file;
 mod media;
@@ -29,7 +29,7 @@ use crate::error::{TillError, invalid, quoted};
 use crate::findings::Findings;
 use crate::text::FileOptions;
 
-/// The size after which a transaction takes no further product.
+/// No more products are added to a transaction once it reaches this size.
 const BATCH_BYTES: usize = 48 << 10;
 
 /// A catalogue file that has been read.
@@ -38,7 +38,7 @@ pub struct Catalogue {
     directory: Option<PathBuf>,
     /// What the file contains.
     pub totals: CatalogueTotals,
-    /// Whether it has descriptions or images that must be stored.
+    /// Whether the file has descriptions or images that must be stored.
     pub needs_store: bool,
     /// The file's encoding, preview, warnings and bad rows.
     pub findings: Findings,
@@ -50,7 +50,7 @@ pub struct Catalogue {
 pub struct Updated {
     /// Number of products that were added or changed.
     pub changed: u64,
-    /// Number of products that already were as the file states.
+    /// Number of products that already matched the file.
     pub unchanged: u64,
 }
 
@@ -111,6 +111,7 @@ impl Catalogue {
     /// [`TillError::Invalid`] if a product would be incomplete, or beyond a limit.
     pub fn check(&self, current: &[Offer]) -> Result<(), TillError> {
         self.findings.bad_rows.check()?;
+
         let mut listed = current.iter().flat_map(|offer| &offer.product.skus);
         if let Some(sku) = listed.find(|sku| self.totals.skipped.contains(sku)) {
             let why = format!(
@@ -119,6 +120,7 @@ impl Catalogue {
             );
             return Err(invalid(1, why, "give its name in the column `name`"));
         }
+
         plan(&self.rows, current, &Files::default()).map(drop)
     }
 
@@ -137,6 +139,7 @@ impl Catalogue {
         self.check(current)?;
         let files = media::upload(&self.rows, store, self.directory.as_deref()).await?;
         let (listings, unchanged) = plan(&self.rows, current, &files)?;
+
         let changed = listings.len() as u64;
         let mut listings = listings.into_iter().peekable();
         while let Some(&(line, _)) = listings.peek() {
@@ -153,6 +156,7 @@ impl Catalogue {
                 .await
                 .map_err(|source| TillError::Listing { line, source })?;
         }
+
         Ok(Updated { changed, unchanged })
     }
 }

@@ -16,7 +16,8 @@ pub(super) struct Files {
     pub(super) images: BTreeMap<String, FileHash>,
 }
 
-/// Returns the value that a product's rows give in one column. Any of them may give it, but they must agree.
+/// Returns a product's value in one column. Any of the product's rows may set the value, but all
+/// that do must agree.
 fn agreed<T: PartialEq + Clone>(
     rows: &[&(u64, Row)],
     what: &str,
@@ -63,6 +64,7 @@ fn details(
             .map(|name| files.images.get(name).copied().unwrap_or(FileHash([0; 32])))
             .collect()
     });
+
     Ok(Details {
         code: code.into(),
         name: agreed(rows, "name", |row| &row.name)?
@@ -94,6 +96,7 @@ fn variant(
             ROW_HINT,
         ));
     }
+
     let variant = Variant {
         sku: row.sku.clone(),
         name: row
@@ -106,6 +109,7 @@ fn variant(
         limit: row.limit.unwrap_or(known.and_then(|known| known.limit)),
         stock: row.stock,
     };
+
     let is_same = known.is_some_and(|known| {
         let has_stock = |units| {
             known
@@ -119,8 +123,8 @@ fn variant(
     Ok((variant, !is_same))
 }
 
-/// Returns the listings that change something, in file order and each with its first line, and the number of products
-/// that the file leaves as they are.
+/// Returns the listings of new or changed products, and the number of unchanged products. The
+/// listings are in file order, each with its first line number.
 pub(super) fn plan(
     rows: &[(u64, Row)],
     current: &[Offer],
@@ -137,6 +141,7 @@ pub(super) fn plan(
             .iter()
             .map(|one| (&one.sku, (&offer.product.details.code, one)))
     }));
+
     let mut products = BTreeMap::<&String, Vec<&(u64, Row)>>::new();
     for entry @ (line, row) in rows {
         let listed = by_sku.get(&row.sku).map(|(code, _)| *code);
@@ -155,6 +160,7 @@ pub(super) fn plan(
         }
         products.entry(code).or_default().push(entry);
     }
+
     let mut listings = Vec::new();
     let mut unchanged = 0;
     for (code, rows) in products {
@@ -165,6 +171,7 @@ pub(super) fn plan(
             .iter()
             .map(|entry| variant(entry, by_sku.get(&entry.1.sku).map(|(_, known)| *known)));
         let (variants, changes): (Vec<_>, Vec<_>) = variants.collect::<Result<_, _>>()?;
+
         let new = variants
             .iter()
             .filter(|variant| !by_sku.contains_key(&variant.sku))
@@ -176,6 +183,7 @@ pub(super) fn plan(
             );
             return Err(invalid(line, why, "split it into several products"));
         }
+
         let listing = Listing { details, variants };
         listing
             .check()
@@ -186,6 +194,7 @@ pub(super) fn plan(
             unchanged += 1;
         }
     }
+
     listings.sort_by_key(|(line, _)| *line);
     Ok((listings, unchanged))
 }

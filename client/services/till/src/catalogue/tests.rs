@@ -37,6 +37,7 @@ fn listed(listings: Vec<Listing>) -> Vec<Offer> {
                 stock,
             }
         }));
+
         let skus = variants.iter().map(|one| one.sku.clone()).collect();
         let product = Product {
             id: 1,
@@ -80,6 +81,7 @@ fn saved_and_typed_forms_give_the_same_listings() {
         ),
         (2, 7, "Thé vert")
     );
+
     let european = "Prices\r\n\r\nSKU;Product;Name;Variant;Price;Stock;Limit\r\ng1;green;Thé  vert;100 g;4,50 €;1.200;\r\n\
                     g2;green;Thé vert;250 g;1.009,90 €;3,0;2\r\n'007;;Mug;;2,5499999999999998;0;\r\n;;Total;;;1.203;\r\n";
     let utf16: Vec<u8> = format!("\u{feff}{}", CLEAN.replace(',', "\t"))
@@ -99,6 +101,7 @@ fn saved_and_typed_forms_give_the_same_listings() {
 fn only_changes_are_sent_and_empty_cells_change_nothing() {
     let current = listed(listings(CLEAN.as_bytes(), &[]).unwrap());
     assert_eq!(listings(CLEAN.as_bytes(), &current).unwrap(), []);
+
     let [changed] = &listings(b"sku,price,limit\ng2,8,none\n007,2.55,\n", &current).unwrap()[..]
     else {
         panic!()
@@ -114,6 +117,7 @@ fn only_changes_are_sent_and_empty_cells_change_nothing() {
         ),
         (Some(80_000), None, None, "250 g")
     );
+
     assert_eq!(
         listings(b"sku,stock\ng2,9\n", &current).unwrap()[0].variants[0].price,
         None
@@ -130,6 +134,7 @@ fn a_bad_row_is_reported_with_its_line_and_cause() {
     let many: String = (0..31)
         .map(|number| format!("v{number},green,1\n"))
         .collect();
+
     for (file, error) in [
         (
             "sku,name\nnew,New\n",
@@ -188,6 +193,7 @@ fn a_bad_row_is_reported_with_its_line_and_cause() {
         let found = listings(file.as_bytes(), &current).unwrap_err();
         assert!(found.starts_with(error), "{found}");
     }
+
     for (image, error) in [
         ("Cargo.toml", "is not a PNG"),
         ("../../../docs/images/explorer.png", "below"),
@@ -213,6 +219,7 @@ fn a_listed_sku_is_never_skipped_as_a_total() {
         None,
     )
     .unwrap();
+
     assert!(update.check(&[]).is_ok());
     assert!(
         update
@@ -233,6 +240,7 @@ fn a_column_with_another_role_loses_its_own() {
         None,
     )
     .unwrap();
+
     assert_eq!(
         (read.needs_store, read.rows[0].1.name.as_deref()),
         (false, Some("Globe"))

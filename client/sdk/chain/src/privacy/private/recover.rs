@@ -1,4 +1,5 @@
-//! Brings a collection's files into line with the chain after the store's metadata was restored or rebuilt.
+//! Reconciles a collection's files with the chain after the store's metadata was restored or
+//! rebuilt.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +23,9 @@ fn if_readable<T>(result: Result<T, PrivateError>) -> Result<Option<T>, PrivateE
 }
 
 impl PrivateRecords<'_> {
-    /// As the owner, searches `candidates` for the records that cannot be read, by their commitments, and stores them
-    /// under their names. Also repeats the purges and the changes of members. Returns the records that are still missing.
+    /// Restores unreadable records, as the collection's owner. Searches `candidates` for files that
+    /// match the records' commitments, and stores each match under its record's name. Also
+    /// reapplies purges and membership changes. Returns the records that are still missing.
     ///
     /// # Errors
     ///
@@ -32,7 +34,8 @@ impl PrivateRecords<'_> {
         let audience = self.audience().await?;
         let mut missing = BTreeSet::new();
         let mut authors = BTreeSet::new();
-        // One record that cannot be changed must not keep a removed member in the others.
+        // Continue after a failed update, so that a removed member still loses access to the other
+        // records.
         let mut outcome = Ok(());
         let mut after = None;
         loop {
@@ -40,7 +43,7 @@ impl PrivateRecords<'_> {
             let Some(last) = page.last() else { break };
             after = Some(last.id);
             for listed in page {
-                // The list is not proven.
+                // The listing has no proof, so fetch the record again with one.
                 let record = self.record(&listed.id).await?;
                 if record.purged_ms.is_some() {
                     outcome = outcome.and(self.delete(&record.id).await);
@@ -56,11 +59,13 @@ impl PrivateRecords<'_> {
                 }
             }
         }
+
         let keys = self.store.seal_keys(&self.bucket).await?;
         for file in candidates {
             if missing.is_empty() {
                 break;
             }
+
             let download = match keys.clone() {
                 Some(keys) => self.store.get_sealed(*file, None, keys).await,
                 None => self.store.get(&Source::File(*file), None).await,
@@ -75,6 +80,7 @@ impl PrivateRecords<'_> {
             let Some(opened) = if_readable(opened)? else {
                 continue;
             };
+
             let found = authors
                 .iter()
                 .flat_map(|author| self.commitments(author, &opened.plain))
@@ -87,6 +93,7 @@ impl PrivateRecords<'_> {
                 );
             }
         }
+
         outcome.map(|()| missing.into_iter().collect())
     }
 }
