@@ -19,7 +19,7 @@ use crate::text::FileOptions;
 use crate::till::{self, DAILY_LIMIT, Till, patiently};
 
 const MAX_ROWS: u64 = 10_000_000;
-/// When this many sales of one batch exceed the daily limit, the limit is used up.
+/// The import stops once this many sales of one batch exceed the daily limit.
 const MAX_OVER_LIMIT: usize = 100;
 const ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
 const COLUMNS_HINT: &str =
@@ -44,6 +44,7 @@ impl ExportOptions {
         self.lines.or(self.profile.file.as_ref()?.lines)
     }
 
+    /// Opens the file, and finds its columns by the names in `columns` or else in the profile.
     fn open(&self, input: impl Read) -> Result<Rows<7>, TillError> {
         let missing = || {
             invalid(
@@ -62,6 +63,7 @@ impl ExportOptions {
             sale,
             ..
         } = self.profile.file.clone().ok_or_else(missing)?;
+
         let usual = [
             Some(reference),
             Some(member),
@@ -76,6 +78,7 @@ impl ExportOptions {
             name.filter(|name| *name != "none")
                 .map_or(UNUSED.into(), folded)
         });
+
         let layout = Layout {
             names,
             required: 3,
@@ -84,6 +87,7 @@ impl ExportOptions {
             hint: COLUMNS_HINT,
         };
         let rows = Rows::open(input, &layout, &self.file)?;
+
         let is_needed =
             |role: usize| self.columns.0[role].is_some() || !self.profile.statuses.others_are_paid;
         match layout
@@ -102,7 +106,8 @@ impl ExportOptions {
     }
 }
 
-/// A row with its amount and its refunded amount under each decimal mark.
+/// A row that is read before the file's decimal mark is known. Its amount and its refunded amount
+/// each have one value per possible mark.
 type Unmarked = (Row, [[i128; 2]; 2]);
 
 /// A till export that has been read. Its sales are in a temporary file.
@@ -115,7 +120,7 @@ pub struct Export {
     pub findings: Findings,
     /// The columns that are not read.
     pub ignored_columns: Vec<String>,
-    /// The rows whose status is void or unpaid.
+    /// Number of rows whose status is void or unpaid.
     pub not_paid: u64,
 }
 
@@ -184,6 +189,7 @@ impl Export {
             ignored_columns: rows.ignored(),
             not_paid: 0,
         };
+
         let mut notation = Notation::new(options.file.decimal, ROW_HINT);
         let mut unmarked = Spool::<Unmarked>::new()?;
         while let Some(next) = rows.next().transpose() {
@@ -201,13 +207,14 @@ impl Export {
                 unmarked.push(&row)?;
             }
         }
+
         if let Some(mark) = this.findings.bad_rows.keep(notation.mark())? {
             this.group(unmarked, mark, options.lines(), per)?;
         }
         Ok(this)
     }
 
-    /// Returns `None` for a row that cannot affect any points.
+    /// Parses one row. Returns `None` if the row cannot affect any points.
     fn parse(
         &mut self,
         line: u64,
@@ -219,6 +226,7 @@ impl Export {
         let [receipt, member, amount, status, kind, refunded, sale] = &fields;
         let bad_row = |why: String| invalid(line, why, ROW_HINT);
         let (rest, has_total_label) = rows.rest();
+
         if options.lines() == Some(Lines::Once) && amount.is_empty() {
             return Ok(None);
         }
@@ -227,11 +235,13 @@ impl Export {
             self.totals.without_member += 1;
             return Ok(None);
         }
+
         if has_total_label {
             self.findings.warn(format!(
                 "line {line} counts as a sale, although a column calls it a total"
             ));
         }
+
         let member = options.profile.member(member).map_err(bad_row)?;
         let mut statuses = vec![Status::Paid];
         for (_, text) in [(3, status), (4, kind)]
@@ -255,7 +265,9 @@ impl Export {
             }
         }
         let status = statuses.iter().copied().max().unwrap_or(Status::Paid);
-        // Only one row of a receipt may name the member, and a refund can take it from its sale.
+
+        // The member may be named in another row of the receipt or, for a refund, in the refunded
+        // sale.
         let may_inherit =
             options.lines() == Some(Lines::Sum) || status == Status::Refund || !sale.is_empty();
         if member.is_none() && (!may_inherit || receipt.is_empty()) {
@@ -265,17 +277,20 @@ impl Export {
             self.totals.without_member += 1;
             return Ok(None);
         }
+
         self.not_paid += u64::from(status >= Status::Unpaid);
         // A voided refund leaves its sale as it is.
         if status == Status::Unpaid || status == Status::Void && statuses.contains(&Status::Refund)
         {
             return Ok(None);
         }
+
         if member.is_some_and(|member| member.contains(|c| ('０'..='ｚ').contains(&c))) {
             self.findings.warn(
                 "members in full-width characters, such as １２, differ from those in ASCII".into(),
             );
         }
+
         let says = Statement {
             reference: reference(receipt).map_err(bad_row)?.into(),
             member: member.map(Into::into),
@@ -311,6 +326,7 @@ impl Export {
             findings,
             ..
         } = self;
+
         let mut references = Groups::new()?;
         let mut members = Groups::new()?;
         let mut last = 0;
@@ -324,10 +340,12 @@ impl Export {
                 .try_for_each(|member| members.push(member, ()))?;
             references.push(&row.says.reference.clone(), row)?;
         }
+
         members.for_each(|_| {
             totals.members += 1;
             Ok(())
         })?;
+
         let mut ordered = Groups::new()?;
         let mut overlaps = Overlaps::new()?;
         references.for_each(|rows| {
@@ -335,17 +353,20 @@ impl Export {
             let Some(found) = findings.bad_rows.keep(receipts::sales(&rows, lines, per))? else {
                 return Ok(());
             };
+
             match found.len() {
                 0 => totals.without_member += rows.len() as u64,
                 count if lines.is_none() => totals.duplicates += (rows.len() - count) as u64,
                 _ => {}
             }
+
             if let Some(first @ (_, _, sale)) = found.first() {
 overlaps.push(first)?;
 if matches!(&sale.refund, Some(Refund::Of { sale: Some(of), .. }) if *of == sale.reference) {
 findings.warn("some refunds have only the reference of a sale outside this file, so equal refunds of one sale in different files count once; export a period that includes their sales".into());
 }
 }
+
 for placed in found {
                 let is_late = matches!(placed.2.refund, Some(Refund::Of { .. }));
                 ordered.push_numbered(placed.0 + if is_late { last } else { 0 }, 2 * last, placed)?;
@@ -353,6 +374,7 @@ for placed in found {
             Ok(())
         })?;
         overlaps.report(findings)?;
+
         ordered.for_each(|group| {
             for (_, placed) in group {
                 totals.count(&placed.2);
@@ -365,6 +387,7 @@ for placed in found {
             }
             Ok(())
         })?;
+
         if totals.duplicates > 0 {
             findings.warn(
                 "repeated rows count once; if they are items of one receipt, add --lines sum"
@@ -388,19 +411,20 @@ for placed in found {
         rejected.check().map(|()| recording)
     }
 
-    /// Records the sales, and returns once all are final, with those that the ledger has rejected. `progress` gets the
-    /// totals so far.
+    /// Records the sales, and waits until all are final. Returns the totals and the rows that the
+    /// ledger has rejected. `progress` is called with the running totals after each batch.
     ///
     /// # Errors
     ///
-    /// [`TillError::Invalid`] if the file has a bad row. [`TillError::Ledger`] if the ledger takes no more sales;
-    /// importing the same file again skips those that it has taken.
+    /// [`TillError::Invalid`] if the file has a bad row. [`TillError::Ledger`] if the ledger stops
+    /// accepting sales; importing the same file again skips the sales that are already recorded.
     pub async fn record(
         &mut self,
         till: &Till,
         progress: impl Fn(Recording),
     ) -> Result<(Recording, BadRows), TillError> {
         self.findings.bad_rows.check()?;
+
         let mut all = self
             .sales
             .read()?
@@ -408,6 +432,7 @@ for placed in found {
             .peekable();
         let mut recording = Recording::default();
         let mut rejected = BadRows::default();
+
         loop {
             let mut lines = Vec::new();
             let mut sales = Vec::new();
@@ -422,6 +447,7 @@ for placed in found {
             let Some(&line) = lines.first() else {
                 return Ok((recording, rejected));
             };
+
             let batch = patiently(|| till.record(&sales))
                 .await
                 .map_err(|source| TillError::Ledger { line, source })?;
@@ -444,6 +470,7 @@ for placed in found {
                     source,
                 });
             }
+
             for index in batch.unmatched {
                 self.findings.warn(format!(
                     "line {}: the refund changes nothing, because its sale has no points on the ledger",
@@ -454,6 +481,7 @@ for placed in found {
                 self.findings
                     .warn(format!("line {}: {}", lines[index], till::SKIPPED));
             }
+
             for (index, code) in batch.rejected {
                 let reference = sales[index].reference.clone();
                 let hint = match code {
@@ -471,6 +499,7 @@ for placed in found {
                     reference,
                 });
             }
+
             till::add(&mut recording, batch.entries);
             progress(recording);
         }

@@ -1,4 +1,4 @@
-//! What reading a file has found.
+//! The results of reading a file: totals, a preview, warnings and bad rows.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -43,6 +43,7 @@ impl Totals {
             Some(Refund::Leaves(kept)) => awarded.saturating_sub(kept),
             _ => sale.points.min(0).unsigned_abs(),
         };
+
         self.without_points += u64::from(!sale.has_effect());
         self.awards += u64::from(awarded > 0);
         self.reversals += u64::from(reversed > 0);
@@ -67,7 +68,7 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Adds a warning once, and at most 20 of them.
+    /// Adds a warning, unless it is a duplicate or there are already 20 warnings.
     pub(crate) fn warn(&mut self, warning: String) {
         if self.warnings.len() < 20 && !self.warnings.contains(&warning) {
             self.warnings.push(warning);

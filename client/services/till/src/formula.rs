@@ -7,7 +7,8 @@ pub fn spreadsheet() -> csv::Writer<Vec<u8>> {
         .from_writer("\u{feff}".as_bytes().to_vec())
 }
 
-/// Keeps a spreadsheet from running text as a formula, also if it splits cells at semicolons.
+/// Escapes text so that a spreadsheet does not run it as a formula, even if the spreadsheet splits
+/// cells at semicolons.
 pub fn inert(text: &str) -> String {
     let is_formula = |part: &str| {
         part.trim_start_matches([' ', '"'])

@@ -7,9 +7,9 @@ const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 
 /// What the amounts so far reveal about the file's decimal mark and currency.
 pub(crate) struct Notation {
-    /// Whether each of [`MARKS`] has fitted all amounts.
+    /// For each of [`MARKS`], whether all amounts so far are valid with that mark.
     fits: [bool; 2],
-    /// The first amount whose value depends on the mark.
+    /// The line and text of the first amount whose value depends on the mark.
     ambiguous: Option<(u64, String)>,
     currency: String,
     /// What to try if an amount is not a number.
@@ -17,7 +17,8 @@ pub(crate) struct Notation {
 }
 
 impl Notation {
-    /// Without `mark`, the amounts must reveal their decimal mark.
+    /// Starts reading a file's amounts. If `mark` is `None`, the decimal mark is inferred from
+    /// them.
     pub(crate) fn new(mark: Option<DecimalMark>, hint: &'static str) -> Self {
         let fits = MARKS.map(|known| mark.is_none_or(|mark| mark == known));
         Self {
@@ -47,6 +48,7 @@ impl Notation {
                 self.hint,
             ));
         };
+
         let fits = [0, 1].map(|mark| self.fits[mark] && values[mark].is_some());
         if fits == [false; 2] {
             let why = format!(
@@ -60,6 +62,7 @@ impl Notation {
             ));
         }
         self.fits = fits;
+
         if self.currency.is_empty() {
             self.currency = written.currency;
         } else if !written.currency.is_empty() && written.currency != self.currency {
@@ -74,6 +77,7 @@ impl Notation {
                 "import each currency from its own file, at its own rate",
             ));
         }
+
         if values[0] != values[1] && self.ambiguous.is_none() {
             self.ambiguous = Some((line, quoted(text)));
         }

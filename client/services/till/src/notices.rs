@@ -1,7 +1,8 @@
 //! Tells the merchant's system when its points are redeemed, sold or bought.
 //!
-//! One task reads the changes of the supply into a queue, and then saves the next height. Another posts the queue.
-//! A kill at any point can repeat a notice, under the same `id`, but cannot lose one.
+//! One task queues a notice for each change in the supply of points, and then saves the next block
+//! height. A second task posts the queued notices. A crash at any point can repeat a notice, under
+//! the same `id`, but cannot lose a notice.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,6 +26,7 @@ use wmall_runtime::folder::write_durably;
 use crate::queue::{self, Item, Pushed, Queue};
 use crate::till::Till;
 
+/// The file that holds the height of the next block to read.
 const CURSOR: &str = "height";
 /// Maximum number of blocks that are read before their notices are stored.
 const BLOCKS: u64 = 500;
@@ -61,7 +63,8 @@ impl Item for Notice {
     }
 }
 
-/// Returns the notices of a receipt. Without `unsigned`, the merchant sees only its own part of a payment elsewhere.
+/// Returns the notices of a receipt. `unsigned` is `None` for a payment elsewhere, of which the
+/// merchant sees only its own part.
 fn notices(
     program: &Program,
     unsigned: Option<&Unsigned>,
@@ -74,6 +77,7 @@ fn notices(
             .text("reference")
             .into()
     });
+
     let notice = |index: usize, kind, units, account: Option<AccountId>| Notice {
         id: format!("{}-{index}", receipt.id),
         kind,
@@ -85,6 +89,7 @@ fn notices(
         time_ms,
         proven: unsigned.is_some(),
     };
+
     let kind = match (
         body.and_then(points::Act::of),
         body.and_then(bills::Act::of),
@@ -122,6 +127,7 @@ fn notices(
         }
         _ => Kind::Sold,
     };
+
     let is_trade = exchange::Event::of(receipt).next().is_some();
     let basket = reserve::basket_account();
     let moves = receipt.ledger_events().filter_map(|event| match event {
@@ -147,13 +153,15 @@ fn notices(
         }
         _ => None,
     });
+
     moves
         .enumerate()
         .map(|(index, (kind, units, account))| notice(index, kind, units, Some(account)))
         .collect()
 }
 
-/// Returns the notices of an entry. Whatever the merchant may see whole is taken from its proof.
+/// Returns the notices of an activity entry. If the merchant may see the whole transaction, they
+/// are built from its proof.
 async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failure> {
     let receipt: Receipt = decode(&entry.receipt.0)?;
     let reported = entry
@@ -167,6 +175,7 @@ async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failu
         &receipt,
         entry.time_ms,
     );
+
     if reported.is_some() && !all.is_empty() {
         let (proof, transaction) = till
             .chain
@@ -182,6 +191,7 @@ async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failu
             proof.header.time.0,
         );
     }
+
     for notice in &mut all {
         if let Some(address) = &notice.account {
             let account = address.parse()?;
@@ -195,17 +205,20 @@ async fn proven(till: &Till, entry: &ActivityEntry) -> Result<Vec<Notice>, Failu
     Ok(all)
 }
 
+/// Collects notices from the chain, and posts them to the merchant's URL.
 pub(crate) struct Notifier {
     directory: PathBuf,
     url: reqwest::Url,
     client: reqwest::Client,
     key: hmac::Key,
+    /// A file with one member number per line, for translating member ids back into numbers.
     members: Option<PathBuf>,
     pub(crate) queue: Arc<Mutex<Queue<Notice>>>,
 }
 
 impl Notifier {
-    /// On its first start, the notifier begins with the next block.
+    /// Opens the queue of notices in `directory`. On its first start, the notifier begins with the
+    /// next block.
     pub(crate) async fn open(
         till: &Till,
         directory: &Path,
@@ -232,6 +245,7 @@ impl Notifier {
                 );
             }
         }
+
         let queue = Arc::new(Mutex::new(Queue::open(directory, &till.program.merchant)?));
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
         let this = Self {
@@ -242,6 +256,8 @@ impl Notifier {
             members,
             queue,
         };
+
+        // Fail at startup if the file of member numbers is unreadable.
         this.numbers(till).await?;
         if !directory.join(CURSOR).exists() {
             this.save(till.chain.block(None).await?.height + 1)?;
@@ -269,6 +285,7 @@ impl Notifier {
             tokio::time::sleep(POLL).await;
             return Ok(());
         }
+
         let rpc = till.chain.any_indexed(from_height).await?;
         let status = rpc.status().await?;
         let last = status.final_height.min(from_height.saturating_add(BLOCKS));
@@ -278,7 +295,9 @@ impl Notifier {
         {
             return Err(format!("no validator indexes block {from_height}; raise `rpc.index_blocks`, or write {first} into {} to skip the gap", cursor.display()).into());
         }
-        // A feed does not say how far the index has come, but a history does.
+
+        // Check that the index covers `last`. Only `history` reports the progress of the index; a
+        // feed does not.
         let end = PlaceView {
             height: last,
             index: u32::MAX,
@@ -309,6 +328,7 @@ impl Notifier {
                 }
                 before = page.next.filter(|next| Some(*next) < before);
             }
+
             for notice in found.into_iter().rev().flatten() {
                 if queue::with(&self.queue, move |queue| queue.push(&notice)).await? == Pushed::Full
                 {
@@ -317,6 +337,7 @@ impl Notifier {
             }
             self.save(last + 1)?;
         }
+
         if last == status.final_height {
             tokio::time::sleep(POLL).await;
         }
@@ -347,6 +368,7 @@ impl Notifier {
             tokio::time::sleep(POLL / 4).await;
             return Ok(());
         }
+
         let numbers = self.numbers(till).await?;
         for notice in waiting {
             let mut body = json!(notice);
@@ -354,6 +376,7 @@ impl Notifier {
             let body = body.to_string();
             let tag =
                 data_encoding::HEXLOWER.encode(hmac::sign(&self.key, body.as_bytes()).as_ref());
+
             let request = self
                 .client
                 .post(self.url.clone())
@@ -363,6 +386,7 @@ impl Notifier {
                 .body(body)
                 .send()
                 .await;
+
             let cause = |error: reqwest::Error| {
                 let error = error.without_url();
                 let deepest =

@@ -43,6 +43,7 @@ impl FromStr for Lines {
     }
 }
 
+/// The words that a till uses for each status.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Statuses {
@@ -52,7 +53,8 @@ pub(crate) struct Statuses {
     refund: Vec<String>,
     void: Vec<String>,
     unpaid: Vec<String>,
-    /// This also makes the optional columns of a file optional in its header.
+    /// Whether an unlisted status counts as paid. If so, a file's header may also omit the
+    /// profile's optional columns.
     pub(crate) others_are_paid: bool,
 }
 
@@ -78,7 +80,7 @@ pub(crate) enum TagEncoding {
     Base64,
 }
 
-/// Where a request has its HMAC-SHA256.
+/// The header and format of a webhook request's HMAC-SHA256 signature.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Signature {
@@ -148,6 +150,7 @@ impl FromStr for Profile {
                 return Err(format!("[statuses] lists {word:?} twice"));
             }
         }
+
         if profile
             .webhook
             .as_ref()
@@ -193,6 +196,7 @@ impl Profile {
                 quoted(text)
             ));
         }
+
         let is_guest = |number: &str| {
             number == "#N/A"
                 || self
@@ -215,6 +219,7 @@ impl Profile {
             others_are_paid,
         } = &self.statuses;
         let word = folded(text);
+
         let all = [
             (paid, Status::Paid),
             (partly_refunded, Status::PartlyRefunded),

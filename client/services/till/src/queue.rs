@@ -23,7 +23,7 @@ const REJECTED: &str = "rejected";
 const OWNER: &str = "owner";
 
 pub(crate) trait Item: Serialize + DeserializeOwned + PartialEq + Send + 'static {
-    /// A queue has one item per key.
+    /// Returns the key that identifies the item. A queue holds at most one item per key.
     fn key(&self) -> String;
 }
 
@@ -39,7 +39,7 @@ impl Item for Queued {
     }
 }
 
-/// Runs `work` on a thread that may block.
+/// Locks the queue and runs `work` on a thread that may block.
 pub(crate) async fn with<I: Item, T: Send + 'static>(
     queue: &Arc<Mutex<Queue<I>>>,
     work: impl FnOnce(&mut Queue<I>) -> io::Result<T> + Send + 'static,
@@ -55,7 +55,7 @@ pub(crate) async fn with<I: Item, T: Send + 'static>(
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Pushed {
     Stored,
-    /// A queued sale has the reference with other content.
+    /// A queued item has the same key but different content.
     Conflict,
     Full,
 }
@@ -74,6 +74,7 @@ impl<I: Item> Queue<I> {
             fs::create_dir_all(directory.join(name))?;
         }
         let lock = FolderLock::acquire(directory).map_err(io::Error::other)?;
+
         let owner = format!("wmall connector queue 1\n{}\n", merchant.address());
         match fs::read_to_string(directory.join(OWNER)) {
             Ok(found) if found == owner => {}
@@ -88,6 +89,7 @@ impl<I: Item> Queue<I> {
             }
             Err(error) => return Err(error),
         }
+
         let mut files = Vec::new();
         for entry in fs::read_dir(directory.join(PENDING))? {
             let entry = entry?;
@@ -98,6 +100,7 @@ impl<I: Item> Queue<I> {
             }
         }
         files.sort_unstable();
+
         Ok(Self {
             directory: directory.into(),
             names: files.into_iter().map(|(_, name)| name).collect(),
@@ -129,7 +132,7 @@ impl<I: Item> Queue<I> {
         }
     }
 
-    /// Stores an item durably. One that is already queued keeps its place.
+    /// Stores an item durably. An item that is already queued keeps its position.
     pub(crate) fn push(&mut self, item: &I) -> io::Result<Pushed> {
         let name = format!(
             "{}.json",
@@ -142,7 +145,9 @@ impl<I: Item> Queue<I> {
         if !is_listed && self.len() >= MAX_QUEUED {
             return Ok(Pushed::Full);
         }
-        // The files' times give the order after a restart, and the file system's own are too coarse for that.
+
+        // Modification times restore the order after a restart. They are set explicitly, because
+        // the file system's own timestamps are too coarse.
         if !is_listed || self.load(&name)?.is_none() {
             write_durably(
                 &self.directory.join(PENDING),
@@ -152,6 +157,7 @@ impl<I: Item> Queue<I> {
             )?;
             fs::File::open(self.path(&name))?.set_modified(std::time::SystemTime::now())?;
         }
+
         self.names.extend((!is_listed).then_some(name));
         Ok(Pushed::Stored)
     }
@@ -170,7 +176,8 @@ impl<I: Item> Queue<I> {
         Ok(items)
     }
 
-    /// Deletes an item. If a crash undoes this, its receiver ignores the repetition.
+    /// Deletes an item. If a crash undoes the deletion, the item is sent again, and its receiver
+    /// ignores the duplicate.
     pub(crate) fn remove(&mut self, index: usize) -> io::Result<()> {
         self.names
             .remove(index)

@@ -21,10 +21,10 @@ pub(crate) struct Row {
     pub(crate) says: Statement,
 }
 
-/// A sale with its first line and its amount.
+/// The first line number of a sale, its amount, and the sale itself.
 pub(crate) type Placed = (u64, i128, Sale<String>);
 
-/// Joins rows of one kind, of which there is at least one.
+/// Merges the rows of one sale, or of one refund, into a single row. `rows` must not be empty.
 fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
     let mut joined = rows[0].clone();
     let differs = |row: &Row, what| {
@@ -34,6 +34,7 @@ fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
             LINES_HINT,
         )
     };
+
     if lines == Some(Lines::Sum) && rows.len() > 1 {
         let is_refund = joined.says.is_refund();
         let mut counted = rows
@@ -48,6 +49,7 @@ fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
                 Status::Paid
             };
         }
+
         (joined.says.amount, joined.says.refunded) =
             counted.fold((0, 0), |(amount, refunded), says| {
                 let returned = if says.status == Status::Refunded {
@@ -57,6 +59,7 @@ fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
                 };
                 (amount + says.amount, refunded + returned.abs())
             });
+
         if rows
             .iter()
             .any(|row| row.says.status == Status::PartlyRefunded)
@@ -64,12 +67,14 @@ fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
             joined.says.status = joined.says.status.max(Status::PartlyRefunded);
         }
     }
+
     for row in &rows[1..] {
         if let Some(member) = &row.says.member
             && joined.says.member.get_or_insert_with(|| member.clone()) != member
         {
             return Err(differs(row, "with another member"));
         }
+
         match lines {
             Some(Lines::Sum) => continue,
             _ if row.says.amount != joined.says.amount => {
@@ -80,6 +85,7 @@ fn join(rows: &[&Row], lines: Option<Lines>) -> Result<Row, TillError> {
             }
             _ => {}
         }
+
         joined.says.status = joined.says.status.max(row.says.status);
         joined.says.refunded = joined.says.refunded.abs().max(row.says.refunded.abs());
     }
@@ -105,6 +111,7 @@ pub(crate) fn sales(
     {
         return Ok(Vec::new());
     }
+
     if joined
         .first()
         .is_some_and(|sale| sale.says.status >= Status::Refunded || sale.says.refunded != 0)
@@ -112,8 +119,10 @@ pub(crate) fn sales(
         // The sale's own row already accounts for its refunds.
         refunds.clear();
     }
+
     let mut seen = BTreeSet::new();
-    // A refund under its own reference is a receipt. Under the reference of its sale, each row is one refund.
+    // The rows of a refund with its own reference form one receipt, and are merged. Rows that use
+    // the sale's reference are separate refunds.
     let is_receipt = |row: &&Row| {
         row.says
             .sale
@@ -129,6 +138,8 @@ pub(crate) fn sales(
         refunds.retain(|row| seen.insert((&row.says, lines.is_none().then_some(row.rest))));
         joined.extend(refunds.into_iter().cloned());
     }
+
+    // Number the refunds of equal points, so that they can be told apart.
     let mut counts = BTreeMap::<i64, u32>::new();
     let place = |Row { line, says, .. }| {
         let amount = says.amount;
@@ -146,7 +157,8 @@ pub(crate) fn sales(
     joined.into_iter().map(place).collect()
 }
 
-/// Finds the refunds that a file may state twice: by a sale's status, and in a row that names no sale.
+/// Finds the refunds that a file may state twice: by a sale's status, and in a row that names no
+/// sale. Each value is `(is_refund, line)`.
 pub(crate) struct Overlaps(Groups<(bool, u64)>);
 
 impl Overlaps {
@@ -154,11 +166,12 @@ impl Overlaps {
         Groups::new().map(Self)
     }
 
-    /// Takes the first result of [`sales`] for a reference.
+    /// Adds a candidate. Call this with the first result of [`sales`] for each reference.
     pub(crate) fn push(&mut self, (line, amount, sale): &Placed) -> std::io::Result<()> {
         let Some(member) = &sale.member else {
             return Ok(());
         };
+
         let whole = || format!("{member}\n{}", amount.abs());
         match sale.refund {
             // A sale is voided as a whole, but can be refunded in parts.
@@ -171,12 +184,14 @@ impl Overlaps {
         }
     }
 
+    /// Reports each refund that may be a duplicate as a bad row.
     pub(crate) fn report(self, findings: &mut Findings) -> Result<(), TillError> {
         let hint = "name the column with the refunded sale, as in --columns sale=original; if every refund has a negative row, use --columns status=none,refunded=none";
         self.0.for_each(|rows| {
             let (false, sale) = rows[0].1 else {
                 return Ok(());
             };
+
             for (_, (_, line)) in rows.iter().filter(|(_, (is_refund, _))| *is_refund) {
                 let why = format!(
                     "the refund names no sale, and may repeat the one that line {sale} states"

@@ -45,7 +45,7 @@ impl<T: Encode + Decode<()>> Spool<T> {
     }
 }
 
-/// Values by key.
+/// Values grouped by key, and partitioned over temporary files.
 pub(crate) struct Groups<V>(Vec<Spool<(u128, V)>>);
 
 impl<V: Encode + Decode<()> + Ord> Groups<V> {

@@ -34,7 +34,8 @@ impl Day {
         self.0 * DAY_MS
     }
 
-    /// Returns the days between two optional ends. By default they are the 30 days up to the one of `now_ms`.
+    /// Returns the days from `first` to `last`. `last` defaults to the day of `now_ms`, and `first`
+    /// to 29 days before `last`.
     pub fn range(first: Option<Self>, last: Option<Self>, now_ms: u64) -> RangeInclusive<Self> {
         let last = last.unwrap_or(Self::of(now_ms));
         first.unwrap_or(Self(last.0.saturating_sub(29)))..=last
@@ -55,7 +56,7 @@ impl FromStr for Day {
 
 impl std::fmt::Display for Day {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The library cannot write years after 9999.
+        // `humantime` cannot format years after 9999.
         let start =
             std::time::UNIX_EPOCH + std::time::Duration::from_secs(self.0.min(2_932_896) * 86_400);
         write!(f, "{:.10}", humantime::format_rfc3339(start).to_string())
@@ -96,7 +97,7 @@ pub struct SalesRow {
     pub day: String,
     /// The variant. Empty in a report by day, for delivery fees, and for refunds that belong to no variant.
     pub sku: String,
-    /// The current name of its product.
+    /// The current name of the variant's product.
     pub name: String,
     /// The units ordered.
     pub quantity: u64,
@@ -105,7 +106,7 @@ pub struct SalesRow {
     /// What buyers paid, after coupons.
     #[serde(with = "Decimal")]
     pub sales: u64,
-    /// What they got back.
+    /// The amount refunded to buyers.
     #[serde(with = "Decimal")]
     pub refunds: u64,
 }
@@ -117,7 +118,8 @@ impl SalesRow {
     }
 }
 
-/// The orders of a shop that closed on some days. The amounts equal the lines that they add to its statements.
+/// A summary of a shop's orders that closed in a range of days. The amounts match the lines that
+/// these orders add to the shop's statements.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct SalesReport {
     /// Number of orders.
@@ -125,7 +127,7 @@ pub struct SalesReport {
     /// What buyers paid, in units of POINT.
     #[serde(with = "Decimal")]
     pub sales: u64,
-    /// What they got back.
+    /// The amount refunded to buyers.
     #[serde(with = "Decimal")]
     pub refunds: u64,
     /// The platform's fee.
@@ -147,10 +149,11 @@ fn add<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
         .for_each(|(sum, amount)| *sum = sum.saturating_add(amount));
 }
 
-/// By day, SKU, and the label of a row without a SKU.
+/// A report's rows, keyed by day, SKU and label. Only a row without a SKU has a label.
 type Rows = BTreeMap<(String, String, &'static str), SalesRow>;
 
-/// Divides an order into parts, each with its SKU or label, its product's name, and the four amounts of a row.
+/// Splits an order into report rows, as
+/// `(SKU, label, product name, [quantity, returned, sales, refunds])`.
 fn parts<'a>(
     sale: &'a OrderDetails,
     names: &'a BTreeMap<u32, String>,
@@ -171,12 +174,14 @@ fn parts<'a>(
             .into_iter()
             .map(&mut take),
     );
+
     let is_all_returned = sale.lines.iter().all(|line| line.kept() == 0);
     let of_delivery = take(if is_all_returned {
         charges.delivery_fee
     } else {
         0
     });
+
     let was_disputed = sale
         .order
         .entered_ms(wmall_chain_runtime::mall::OrderState::Disputed)
@@ -209,6 +214,7 @@ fn parts<'a>(
         ),
         ("", others, None, [0, 0, 0, rest]),
     ];
+
     lines
         .chain(others)
         .filter(|(.., amounts)| *amounts != [0; 4])
@@ -220,7 +226,7 @@ impl SalesReport {
     ///
     /// # Errors
     ///
-    /// [`ChainError::Refused`] if it would have more than a million orders or rows.
+    /// [`ChainError::Refused`] if the report would have more than a million orders or rows.
     pub async fn read(
         chain: &ChainClient,
         merchant: AccountId,
@@ -237,6 +243,7 @@ impl SalesReport {
                 .into_iter()
                 .map(|offer| (offer.product.id, offer.product.details.name)),
         );
+
         let mut report = Self::default();
         let mut rows = Rows::new();
         let mut fits = true;
@@ -247,6 +254,7 @@ impl SalesReport {
             } else {
                 Day::of(closed_ms).to_string()
             };
+
             let order = &sale.order;
             let [fee, commission, proceeds] = order
                 .payout
@@ -264,6 +272,7 @@ impl SalesReport {
                 [orders, sales, refunds, fees, commissions, paid],
                 [1, order.total, order.refunded, fee, commission, proceeds],
             );
+
             for (sku, label, name, amounts) in parts(&sale, &names) {
                 let (sku, label) = if by == Grouping::Day {
                     ("", "")
@@ -282,10 +291,12 @@ impl SalesReport {
                     amounts,
                 );
             }
+
             fits = report.orders <= MAX_ORDERS && rows.len() <= MAX_ROWS;
             fits
         };
         chain.each_sale(merchant, range_ms, 0, visit).await?;
+
         report.rows = rows
             .into_iter()
             .map(|((day, sku, _), row)| SalesRow { day, sku, ..row })
@@ -307,6 +318,7 @@ impl SalesReport {
         out.write_record([
             "day", "sku", "name", "quantity", "returned", "sales", "refunds",
         ])?;
+
         for SalesRow {
             day,
             sku,
@@ -329,6 +341,7 @@ impl SalesReport {
                 refunds,
             ])?;
         }
+
         out.into_inner().map_err(csv::IntoInnerError::into_error)
     }
 }

@@ -14,7 +14,8 @@ const SEPARATORS: [u8; 4] = *b",;\t|";
 const HEAD_ROWS: usize = 51;
 const HEAD_BYTES: u64 = 64 << 10;
 const MAX_ROW_BYTES: u64 = 1 << 20;
-/// A row that is appended to the input. It goes missing if a quote is still open.
+/// A sentinel row that is appended to the input. If a quote is never closed, the sentinel becomes
+/// part of the quoted field.
 const END: &[u8] = b"\n\x01end\x01\n";
 const ROLES: [&str; 7] = [
     "reference",
@@ -25,7 +26,8 @@ const ROLES: [&str; 7] = [
     "refunded",
     "sale",
 ];
-/// The name of a column that is not read. No header has it, since spaces are folded into underscores.
+/// The placeholder name of a column that is not read. It matches no header, because spaces in
+/// headers become underscores.
 pub(crate) const UNUSED: &str = " ";
 const ENCODING_HINT: &str =
     "save the file as UTF-8 or xlsx, or state its encoding with --encoding, such as gbk or utf-8";
@@ -33,11 +35,11 @@ const QUOTE_HINT: &str = "close the quote, and double any quote inside a field";
 
 /// The columns that an importer reads.
 pub(crate) struct Layout<const N: usize> {
-    /// Their names in the header. `|` separates alternatives.
+    /// The header name of each column. `|` separates alternatives.
     pub(crate) names: [String; N],
-    /// The first this many must be in the header.
+    /// Number of leading `names` that the header must contain.
     pub(crate) required: usize,
-    /// The columns that no row may end before.
+    /// The columns that every row must be long enough to include.
     pub(crate) essential: &'static [usize],
     /// A column of free text, whose lines may look like rows.
     pub(crate) prose: Option<usize>,
@@ -64,6 +66,7 @@ pub(crate) fn renamed<const N: usize>(roles: [&str; N], text: &str) -> Result<[S
         })?;
         names[role] = name;
     }
+
     Ok(names)
 }
 
@@ -80,6 +83,7 @@ impl FromStr for Columns {
         if first == second || first == third || second == third {
             return Err("each role needs its own column".into());
         }
+
         let given = Vec::from_iter(
             text.split(',')
                 .filter_map(|pair| Some(folded(pair.split_once('=')?.0))),
@@ -100,6 +104,7 @@ pub(crate) fn is_total(text: &str) -> bool {
     if !text.trim_start().starts_with(char::is_alphabetic) {
         return false;
     }
+
     let label = text
         .split(['(', '（'])
         .next()
@@ -109,6 +114,7 @@ pub(crate) fn is_total(text: &str) -> bool {
     LABELS.split(' ').any(|known| known == label)
 }
 
+/// Returns the index of the column named `names`, or else by one of its `|`-separated alternatives.
 fn position(header: &[String], names: &str) -> Option<usize> {
     [names]
         .into_iter()
@@ -116,7 +122,7 @@ fn position(header: &[String], names: &str) -> Option<usize> {
         .find_map(|name| header.iter().position(|found| found == name))
 }
 
-/// Makes header names comparable, whatever their case and the characters between their words.
+/// Normalises a header name to lowercase words joined by underscores.
 pub(crate) fn folded(name: &str) -> String {
     let name = name.split(FLAW).next().unwrap_or_default();
     let words = name
@@ -172,6 +178,7 @@ fn find_header<const N: usize>(
             )
         })
     });
+
     let absent = |header: &[String], count| {
         Vec::from_iter(
             layout
@@ -192,9 +199,11 @@ fn find_header<const N: usize>(
     });
     let (separator, above, header) =
         best.ok_or_else(|| invalid(1, "the file is empty", "export it again"))?;
+
     if missing(&header).is_empty() {
         return Ok((separator, above, header));
     }
+
     let found = Vec::from_iter(header.iter().take(20).map(|name| quoted(name))).join(", ");
     let why = format!(
         "no header has the columns {:?}; the closest row has {found}",
@@ -207,12 +216,12 @@ fn find_header<const N: usize>(
     Err(invalid(1, why, layout.hint))
 }
 
-/// The rows below the header.
+/// Reads the rows below the header.
 pub(crate) struct Rows<const N: usize> {
     reader: Reader<Take<Box<dyn Read>>>,
     record: ByteRecord,
     header: Vec<String>,
-    /// The index of each column of the layout that the header has.
+    /// For each column of the layout, its index in the header, if present.
     at: [Option<usize>; N],
     /// The index of the column of free text.
     prose: Option<usize>,
@@ -225,7 +234,8 @@ pub(crate) struct Rows<const N: usize> {
     separator: u8,
     /// `None` for a workbook.
     pub(crate) encoding: Option<&'static str>,
-    /// A doubt about the encoding. It matters only once a column that is read has other characters than ASCII.
+    /// Why the detected encoding is uncertain. This becomes an error only when a column that is
+    /// read contains non-ASCII text.
     doubt: Option<String>,
     /// Whether an error has made the remaining rows unreadable.
     has_ended: bool,
@@ -241,9 +251,11 @@ impl<const N: usize> Rows<N> {
         let mut head = Vec::new();
         input.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         let (separator, above, header) = find_header(&head, layout)?;
+
         let whole: Box<dyn Read> = Box::new(Cursor::new(head).chain(input).chain(END));
         let at = layout.names.each_ref().map(|name| position(&header, name));
-        // A wrong encoding would have garbled such a name.
+        // A non-ASCII column name that matches confirms the encoding, because a wrong encoding
+        // would have garbled it.
         let is_confirmed = at.iter().flatten().any(|at| !header[*at].is_ascii());
         let min_width = layout
             .essential
@@ -251,6 +263,7 @@ impl<const N: usize> Rows<N> {
             .filter_map(|column| at[*column])
             .max()
             .map_or(0, |last| last + 1);
+
         let mut rows = Self {
             reader: reader(separator, whole.take(0)),
             record: ByteRecord::new(),
@@ -267,10 +280,12 @@ impl<const N: usize> Rows<N> {
                 .and_then(|found| found.doubt),
             has_ended: false,
         };
+
         for _ in 0..=above {
             rows.advance()?;
         }
         rows.widths.0 = rows.record.len();
+
         if let Some(name) = at
             .iter()
             .flatten()
@@ -283,6 +298,7 @@ impl<const N: usize> Rows<N> {
                 "rename one of them",
             ));
         }
+
         Ok(rows)
     }
 
@@ -292,6 +308,7 @@ impl<const N: usize> Rows<N> {
         self.reader
             .read_byte_record(&mut self.record)
             .map_err(std::io::Error::from)?;
+
         let bytes = self.record.as_slice();
         let is_cut_off = self.reader.get_ref().limit() == 0;
         let inner = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
@@ -301,6 +318,7 @@ impl<const N: usize> Rows<N> {
             .position()
             .line()
             .saturating_sub(inner + u64::from(!is_open && !is_cut_off));
+
         if is_open || is_cut_off {
             self.has_ended = true;
             return Err(invalid(
@@ -309,6 +327,7 @@ impl<const N: usize> Rows<N> {
                 QUOTE_HINT,
             ));
         }
+
         Ok(!self.record.is_empty() && bytes != END.trim_ascii())
     }
 
@@ -343,8 +362,8 @@ impl<const N: usize> Rows<N> {
             .collect()
     }
 
-    /// Returns the line of the next row of data, and its fields. Those of absent columns are empty. Reading can continue
-    /// after an invalid row.
+    /// Returns the line number and the fields of the next data row. Absent columns give empty
+    /// fields. Reading can continue after an invalid row.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, [String; N])>, TillError> {
         while !self.has_ended && self.advance()? {
             let fields = fields(&self.record);
@@ -361,11 +380,13 @@ impl<const N: usize> Rows<N> {
             if fields.is_empty() || is_comment || is_header {
                 continue;
             }
+
             let values = self.at.map(|at| {
                 at.and_then(|at| fields.get(at))
                     .cloned()
                     .unwrap_or_default()
             });
+            // A workbook needs none of the encoding and quoting checks below.
             if self.encoding.is_none() {
                 let mut flaws = self.at.iter().flatten().filter_map(|at| {
                     Some((&self.header[*at], fields.get(*at)?.rsplit_once(FLAW)?.1))
@@ -380,8 +401,10 @@ impl<const N: usize> Rows<N> {
                         "give each row its own text or number, and save the workbook in a spreadsheet",
                     ));
                 }
+
                 return Ok(Some((line, values)));
             }
+
             if let Some(doubt) = self
                 .doubt
                 .take_if(|_| values.iter().any(|value| !value.is_ascii()))
@@ -401,6 +424,7 @@ impl<const N: usize> Rows<N> {
                 );
                 return Err(invalid(line, why, ENCODING_HINT));
             }
+
             // A stray quote joins rows into one field, up to the next quote.
             let is_row = |part: &str| {
                 part.matches(char::from(self.separator)).count() + 1 >= self.header.len()
@@ -416,7 +440,9 @@ impl<const N: usize> Rows<N> {
                     QUOTE_HINT,
                 ));
             }
-            // Some tills end every row with a separator. In only some rows, it means that a field was split.
+
+            // Some tills end every row with a separator. An extra separator in only some rows means
+            // that a field was split.
             let width = self.record.len();
             let first = *self.widths.1.get_or_insert(self.record.len());
             let is_uneven = width != first && width.max(first) > self.widths.0;
@@ -439,6 +465,7 @@ impl<const N: usize> Rows<N> {
                     "quote fields that contain the separator, and remove rows that are not data",
                 ));
             }
+
             return Ok(Some((line, values)));
         }
         Ok(None)

@@ -11,10 +11,12 @@ use crate::error::quoted;
 /// What exports contain in place of a missing value.
 const MISSING: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
 
-/// Undoes what spreadsheets add to an id, and rejects one that they have rounded.
+/// Strips spreadsheet formatting from an id, and rejects an id that a spreadsheet has rounded.
+/// `what` names the field in errors.
 pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let text = normalise_id(text);
+
     let is_rounded = text
         .to_ascii_uppercase()
         .split_once("E+")
@@ -25,12 +27,14 @@ pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
             quoted(text)
         ));
     }
+
     if text.len() > MAX_REFERENCE || text.contains(char::is_control) {
         return Err(format!(
             "the {what} {} has more than {MAX_REFERENCE} bytes, or a control character",
             quoted(text)
         ));
     }
+
     Ok(text)
 }
 
@@ -55,15 +59,15 @@ pub(crate) fn reference(text: &str) -> Result<&str, String> {
         .ok_or_else(|| "the reference is empty".into())
 }
 
-/// The meaning of a status. Of two statuses of one row, the later variant applies.
+/// The meaning of a status. If a row has two statuses, the later variant takes precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(crate) enum Status {
     Paid,
-    /// A sale, of which another field has the refunded amount.
+    /// A partly refunded sale. A separate field holds the refunded amount.
     PartlyRefunded,
     /// A sale that was refunded in full.
     Refunded,
-    /// The amount is that of a refund.
+    /// A refund. The amount is the refunded amount.
     Refund,
     Unpaid,
     Void,
@@ -73,7 +77,7 @@ pub(crate) enum Status {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Refund {
-    /// All refunds so far leave the sale these points.
+    /// The points that the sale keeps after all its refunds so far.
     Leaves(u64),
     /// One refund of `sale`, or else of the sale with the same reference. `ordinal` tells equal refunds apart.
     Of { sale: Option<String>, ordinal: u32 },
@@ -91,7 +95,8 @@ pub(crate) struct Sale<M> {
 }
 
 impl<M> Sale<M> {
-    /// Returns the reference of the award that this concerns.
+    /// Returns the reference of the underlying sale: the sale that a refund names, or else
+    /// `reference`.
     pub(crate) fn subject(&self) -> &str {
         if let Some(Refund::Of {
             sale: Some(sale), ..
@@ -167,6 +172,7 @@ impl Statement {
             }
             _ => (points, None),
         };
+
         Ok(Sale {
             reference: self.reference,
             member: self.member,

@@ -22,6 +22,7 @@ impl Moment {
         let (day, rest) = text.trim().trim_end_matches('Z').split_at_checked(10)?;
         let (clock, offset) = rest.split_at(rest.find(['+', '-']).unwrap_or(rest.len()));
         let clock = clock.trim_start_matches('T').trim();
+
         let at_ms = |day: &str, clock: &str| {
             let time = humantime::parse_rfc3339(&format!(
                 "{day}T{clock}{}Z",
@@ -36,6 +37,7 @@ impl Moment {
                     .as_millis() as i64,
             )
         };
+
         let ahead_ms = at_ms("1970-01-01", offset.get(1..).unwrap_or_default())?;
         let start_ms = u64::try_from(
             at_ms(day, clock)?
@@ -46,6 +48,7 @@ impl Moment {
                 },
         )
         .ok()?;
+
         Some(Self {
             start_ms,
             end_ms: start_ms + if clock.is_empty() { DAY_MS } else { 0 },
@@ -67,13 +70,14 @@ impl FromStr for Moment {
 ///
 /// # Errors
 ///
-/// Returns what to write instead.
+/// Returns a message that describes the expected format.
 pub fn parse_discount(text: &str) -> Result<Discount, String> {
     if let Some(tenths) = text.trim().strip_suffix('折') {
         let paid_bps = parse_amount(tenths.trim(), 3)?;
         let share = (paid_bps < 10_000).then(|| Discount::Share(10_000 - paid_bps as u16));
         return share.ok_or("write the tenths that the buyer pays, such as 8.5折".into());
     }
+
     match text.trim().strip_suffix(['%', '％']) {
         Some(percent) => Ok(Discount::Share(
             parse_amount(percent.trim(), 2)?
@@ -107,10 +111,12 @@ mod tests {
             "1970-01-02T20:00-01",
             "1970-01-02 20:00:00Z",
         ];
+
         assert_eq!(
             texts.map(hours),
             [[24, 48], [16, 40], [45, 45], [44, 44]].map(Some)
         );
+
         assert_eq!(
             [
                 "",

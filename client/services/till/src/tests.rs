@@ -60,6 +60,7 @@ fn ordinary_variations_give_the_same_totals() {
         utf16(CLEAN.into(), u16::to_le_bytes),
         encoding_rs::WINDOWS_1252.encode(german).0.into_owned(),
     ];
+
     for bytes in variations {
         assert_eq!(
             read(&bytes, None),
@@ -68,6 +69,7 @@ fn ordinary_variations_give_the_same_totals() {
             String::from_utf8_lossy(&bytes)
         );
     }
+
     assert_eq!(
         read(format!("{CLEAN}R1,1001,1234.5\n").as_bytes(), None),
         Ok(Totals {
@@ -76,6 +78,7 @@ fn ordinary_variations_give_the_same_totals() {
             ..TOTALS
         })
     );
+
     assert_eq!(
         read(
             format!("{}\nTotal,3004,1232.50", CLEAN.trim_end()).as_bytes(),
@@ -109,6 +112,7 @@ fn a_bad_row_is_reported_with_its_line() {
         ("R5,,\"5\nR6,1,5", "quote is not closed"),
         (&endless, "quote is not closed"),
     ];
+
     for (row, cause) in cases {
         for end in ["\n", "\r\n", "\r"] {
             let error = read(
@@ -122,6 +126,7 @@ fn a_bad_row_is_reported_with_its_line() {
             );
         }
     }
+
     for (text, cause) in [
         ("", "empty"),
         (
@@ -147,11 +152,13 @@ fn a_mark_that_could_separate_thousands_needs_evidence() {
         read(format!("reference;member;amount\n{rows}").as_bytes(), mark)
             .map(|totals| totals.points_awarded)
     };
+
     assert!(
         awarded("1;1;7\n2;1;1.234", None)
             .unwrap_err()
             .starts_with("line 3: the amount \"1.234\" is ambiguous")
     );
+
     assert_eq!(
         [DecimalMark::Point, DecimalMark::Comma].map(|mark| awarded("1;1;1.234", Some(mark))),
         [Ok(1), Ok(1234)]
@@ -160,6 +167,7 @@ fn a_mark_that_could_separate_thousands_needs_evidence() {
         ["0.5", "0,5"].map(|evidence| awarded(&format!("1;1;1.234\n2;1;{evidence}"), None)),
         [Ok(1), Ok(1234)]
     );
+
     assert!(
         read(b"reference,member,amount\n1,1,25.000", None)
             .unwrap_err()
@@ -183,6 +191,7 @@ fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
         points,
         refund: None,
     };
+
     let mut queue = open(merchant).unwrap();
     let pushed = [sale("../a", 1), sale("b", -2), sale("b", -2), sale("b", 3)]
         .map(|sale| queue.push(&sale).unwrap());
@@ -199,24 +208,29 @@ fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
         )
     );
     assert!(open(merchant).is_err(), "the directory is locked");
+
     queue.remove(0).unwrap();
     drop(queue);
     for name in ["damaged.json", "interrupted.json.new"] {
         std::fs::write(directory.path().join("pending").join(name), "{").unwrap();
     }
+
     assert!(
         open(AccountId([3; 32])).is_err(),
         "it belongs to another merchant"
     );
+
     let mut queue = open(merchant).unwrap();
     assert_eq!(
         (queue.read(0, 9).unwrap(), queue.rejected().unwrap()),
         (vec![sale("b", -2)], 1)
     );
+
     queue.reject(0, "used").unwrap();
     queue.push(&sale("b", 3)).unwrap();
     queue.reject(0, "used").unwrap();
     assert_eq!(queue.rejected().unwrap(), 3);
+
     // A sale that cannot be written is not acknowledged.
     std::fs::remove_dir_all(directory.path().join("pending")).unwrap();
     assert!(queue.push(&sale("c", 1)).is_err());

@@ -11,7 +11,8 @@ use crate::error::{TillError, invalid};
 use crate::workbook;
 
 const MAX_BYTES: u64 = 8 << 30;
-/// The bytes within which a text must have the end of a line.
+/// Number of leading bytes that are inspected first. A longer text file must have a line break
+/// within them.
 const START: u64 = 4 << 20;
 
 /// Format options for a file whose decimal mark, encoding or sheet cannot be detected.
@@ -26,14 +27,15 @@ pub struct FileOptions {
     pub sheet: Option<String>,
 }
 
-/// Returns a file as CSV in UTF-8, and its encoding unless it is a workbook. Windows-1252 is left to [`field`], because
-/// a file that was pasted together can mix it with UTF-8.
+/// Returns a file as CSV in UTF-8, with its encoding (`None` for a workbook). Detected Windows-1252
+/// is decoded later, by [`field`], because a concatenated file can mix it with UTF-8.
 pub(crate) fn decoded(
     mut input: impl Read,
     options: &FileOptions,
 ) -> Result<(Box<dyn Read>, Option<Detected>), TillError> {
     let mut start = Vec::new();
     input.by_ref().take(START).read_to_end(&mut start)?;
+
     let is_workbook = start.starts_with(b"PK\x03\x04");
     if start.starts_with(b"\xd0\xcf\x11\xe0") || start.starts_with(b"\x1f\x8b") {
         return Err(invalid(
@@ -52,11 +54,13 @@ pub(crate) fn decoded(
             "export the file as CSV",
         ));
     }
+
     let mut file = crate::repeats::temporary()?;
     if io::copy(&mut start.chain(input).take(MAX_BYTES), &mut file)? == MAX_BYTES {
         return Err(invalid(1, "the file has more than 8 GiB", "split it"));
     }
     file.rewind()?;
+
     let detected = match options
         .encoding
         .filter(|_| encoding_rs::Encoding::for_bom(&start).is_none())
@@ -73,6 +77,7 @@ pub(crate) fn decoded(
         None => Some(detect(&file)?),
     };
     file.rewind()?;
+
     let encoding = detected.as_ref().map_or(UTF_8, |found| found.encoding);
     let encoding =
         Some(encoding).filter(|found| *found != WINDOWS_1252 || options.encoding.is_some());
@@ -121,6 +126,7 @@ impl<R: Read> Read for LineFeeds<R> {
                     kept += 1;
                 }
             }
+
             if kept > 0 || read == 0 {
                 return Ok(kept);
             }

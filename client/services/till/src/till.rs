@@ -17,7 +17,7 @@ use crate::sale::{Refund, Sale};
 pub(crate) const DAILY_LIMIT: u16 = 804;
 const UNKNOWN_SALE: u16 = 903;
 pub(crate) const ABOVE_SALE: u16 = 904;
-/// The result codes that one entry can cause. Any other concerns the key or the merchant.
+/// The result codes that a single entry can cause. All other codes concern the key or the merchant.
 const OF_ONE_ENTRY: [u16; 6] = [
     ENTRY_CONFLICT,
     UNKNOWN_SALE,
@@ -55,7 +55,8 @@ pub(crate) struct Batch {
     pub(crate) unmatched: Vec<usize>,
 }
 
-/// Returns the reference of a further entry about a sale.
+/// Returns `reference#suffix`, the reference for an additional entry about a sale. `reference` is
+/// hashed if the result would be too long.
 fn derived(reference: &str, suffix: &str) -> String {
     let fits = reference.len() + suffix.len() < MAX_REFERENCE;
     if fits {
@@ -65,7 +66,8 @@ fn derived(reference: &str, suffix: &str) -> String {
     }
 }
 
-/// Whether `next` can join a batch. A refund must first see what the batch does to its sale.
+/// Whether `next` can join a batch. A refund is planned from the ledger's state, so it cannot join
+/// a batch that already affects its sale.
 pub(crate) fn fits<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
     // A sale with a refund can take two entries.
     let entries = batch.len()
@@ -90,7 +92,7 @@ pub(crate) fn reason(reference: &str, code: u16) -> String {
     }
 }
 
-/// Repeats a step while the chain is unreachable or slow.
+/// Runs `step` up to `ATTEMPTS` times, retrying while the chain is unreachable or slow.
 pub(crate) async fn patiently<T, F: Future<Output = Result<T, RecordError>>>(
     step: impl Fn() -> F,
 ) -> Result<T, RecordError> {
@@ -105,6 +107,7 @@ pub(crate) async fn patiently<T, F: Future<Output = Result<T, RecordError>>>(
             result => return result,
         }
     }
+
     step().await
 }
 
@@ -120,6 +123,7 @@ pub(crate) fn change(member: MemberId, units: u64, is_negative: bool) -> Change 
 }
 
 impl Till {
+    /// Replaces a sale's member number with the hashed id that the ledger stores.
     pub(crate) fn hashed(
         &self,
         Sale {
@@ -147,8 +151,9 @@ impl Till {
             .await
     }
 
-    /// Returns the reference for a receipt's award, and the units that it has left if it is recorded. A redemption on
-    /// the same receipt may have taken the receipt's own reference.
+    /// Returns the reference for a receipt's award and, if the award is recorded, the units that
+    /// can still be reversed. The award gets a derived reference if another entry, such as a
+    /// redemption, has taken the receipt's own reference.
     async fn award_of(&self, receipt: &str) -> Result<(String, Option<u64>), ChainError> {
         match self.first_use(receipt).await? {
             // Only an award is reversible.
@@ -177,6 +182,7 @@ impl Till {
         let Some(refund) = &sale.refund else {
             return Ok(Some(plain(&sale.reference)));
         };
+
         let first_total = derived(sale.subject(), "refunded");
         let has_totals = self.first_use(&first_total).await?.is_some();
         let (award, left) = self.award_of(sale.subject()).await?;
@@ -187,6 +193,7 @@ impl Till {
                 units: Some(units),
             },
         };
+
         Ok(Some(match refund {
             Refund::Leaves(kept) => {
                 let mut entries = if left.is_none() {
@@ -201,6 +208,7 @@ impl Till {
                 } else {
                     first_total
                 };
+
                 let excess = left.saturating_sub(self.units(*kept));
                 entries.extend((excess > 0).then(|| reverse(reference, excess)));
                 entries
@@ -228,13 +236,14 @@ impl Till {
         }))
     }
 
-    /// Records sales for which [`fits`] holds.
+    /// Records one batch of sales, which must have been assembled with [`fits`].
     pub(crate) async fn record(&self, sales: &[Sale<MemberId>]) -> Result<Batch, RecordError> {
         let plans = Vec::from_iter(sales.iter().map(|sale| self.plan(sale)));
         let plans: Vec<_> = stream::iter(plans)
             .buffered(CONCURRENT_READS)
             .try_collect()
             .await?;
+
         let skipped = (0..plans.len())
             .filter(|index| plans[*index].is_none())
             .collect();
@@ -242,6 +251,7 @@ impl Till {
             sales[*at].member.is_none() && plans[*at].as_ref().is_some_and(Vec::is_empty)
         };
         let unmatched = (0..plans.len()).filter(is_unmatched).collect();
+
         let plans = Vec::from_iter(plans.into_iter().map(Option::unwrap_or_default));
         let mut batch = Batch {
             skipped,
@@ -250,6 +260,9 @@ impl Till {
                 .record_groups(plans.iter().cloned().enumerate().collect())
                 .await?
         };
+
+        // Retry an award under a derived reference if another kind of entry has taken its
+        // reference.
         let mut renamed = Vec::new();
         for (index, code) in std::mem::take(&mut batch.rejected) {
             if let (
@@ -275,6 +288,7 @@ impl Till {
                 batch.rejected.push((index, code));
             }
         }
+
         let second = self.record_groups(renamed).await?;
         add(&mut batch.entries, second.entries);
         batch.rejected.extend(second.rejected);
@@ -282,7 +296,8 @@ impl Till {
         Ok(batch)
     }
 
-    /// Records each numbered group of entries entirely or not at all. Halving a rejected batch isolates the cause.
+    /// Records each numbered group of entries atomically. A rejected batch is bisected to find the
+    /// groups that caused the rejection.
     pub(crate) async fn record_groups(
         &self,
         mut groups: Vec<(usize, Vec<Entry>)>,
@@ -290,6 +305,7 @@ impl Till {
         groups.retain(|(_, entries)| !entries.is_empty());
         let mut batch = Batch::default();
         let mut parts = Vec::from_iter((!groups.is_empty()).then_some(&groups[..]));
+
         while let Some(part) = parts.pop() {
             let entries = Vec::from_iter(part.iter().flat_map(|(_, entries)| entries).cloned());
             let code = match self
@@ -305,11 +321,13 @@ impl Till {
                 Err(RecordError::Rejected { code, .. }) if OF_ONE_ENTRY.contains(&code) => code,
                 Err(error) => return Err(error),
             };
+
             match part.split_at(part.len() / 2) {
                 ([], [(index, _)]) => batch.rejected.push((*index, code)),
                 (first, second) => parts.extend([second, first]),
             }
         }
+
         Ok(batch)
     }
 }

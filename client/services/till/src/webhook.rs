@@ -18,7 +18,8 @@ const MINOR_UNITS: [(&str, u32); 2] = [
     ("BHD IQD JOD KWD LYD OMR TND", 3),
 ];
 
-/// Returns the values at a path such as `refunds[].total`, where `[]` stands for each item of a list. Null is empty.
+/// Returns the values at a path such as `refunds[].total`, where `[]` stands for each item of a
+/// list. JSON null gives an empty string.
 fn texts(body: &Value, path: &str) -> Result<Vec<String>, String> {
     let mut values = vec![body];
     for step in path.trim_end_matches('?').split('.') {
@@ -34,6 +35,7 @@ fn texts(body: &Value, path: &str) -> Result<Vec<String>, String> {
                 .collect(),
         };
     }
+
     let text = |value: &Value| match value {
         Value::String(text) => Ok(text.trim().into()),
         Value::Null => Ok(String::new()),
@@ -58,7 +60,7 @@ pub(crate) struct Webhook {
     profile: Profile,
     fields: WebhookFields,
     key: hmac::Key,
-    /// What the signature covers before the body.
+    /// The URL that precedes the body in the signed message. Empty if the till signs only the body.
     url: String,
     per: Per,
 }
@@ -80,6 +82,7 @@ impl Webhook {
             }
             false => String::new(),
         };
+
         Ok(Self {
             profile,
             fields,
@@ -108,6 +111,7 @@ impl Webhook {
             TagEncoding::Hex => ("HEX", &HEXLOWER_PERMISSIVE),
             TagEncoding::Base64 => ("BASE64", &BASE64),
         };
+
         let tag = headers.get(header).and_then(|value| {
             encoding
                 .decode(value.as_bytes().strip_prefix(prefix.as_bytes())?)
@@ -132,6 +136,7 @@ impl Webhook {
             }
             None => self.fields.decimals.into(),
         };
+
         texts(body, path)?
             .iter()
             .filter(|text| !text.is_empty())
@@ -148,12 +153,14 @@ impl Webhook {
         let fields = &self.fields;
         let body = &serde_json::from_slice(body)
             .map_err(|error| format!("the body is not JSON: {error}"))?;
+
         let holds = |(path, value): (&String, &String)| {
             texts(body, path).is_ok_and(|found| found.contains(value))
         };
         if !fields.only.iter().all(holds) || fields.skip.iter().any(holds) {
             return Ok(None);
         }
+
         let amount = self
             .sum(body, Some(&fields.amount))?
             .ok_or_else(|| format!("the body has no amount in {:?}", fields.amount))?;
@@ -172,6 +179,7 @@ impl Webhook {
             .transpose()?
             .unwrap_or_default()
             .concat();
+
         let says = Statement {
             reference: reference(&text(body, &fields.reference)?)?.into(),
             member: self
@@ -189,6 +197,7 @@ impl Webhook {
                 .transpose()?
                 .map(Into::into),
         };
+
         if says.member.is_none() && !says.is_refund() {
             return Ok(None);
         }

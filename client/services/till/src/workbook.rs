@@ -8,14 +8,15 @@ use calamine::{DataRef, Reader, SheetVisible, Xlsx};
 
 use crate::error::{TillError, invalid};
 
-/// Limit of a workbook's unpacked size. The library keeps its texts in memory.
+/// Maximum unpacked size of a workbook, because `calamine` keeps the workbook's strings in memory.
 const MAX_UNPACKED: u64 = 256 << 20;
 const MAX_ROWS: u32 = 1 << 20;
 const MAX_COLUMNS: usize = 16_384;
 /// Stands for a line break within a cell.
 pub(crate) const BREAK: &str = "\u{2028}";
 
-/// Follows the text of a cell that cannot be imported, and precedes the reason.
+/// Marks a cell that cannot be imported. The cell is written as its text, this marker, and the
+/// reason.
 pub(crate) const FLAW: char = '\u{1}';
 
 fn unreadable(why: impl std::fmt::Display) -> TillError {
@@ -34,11 +35,13 @@ fn too_large() -> TillError {
     )
 }
 
-/// Writes a number with the 15 digits that a spreadsheet keeps, and so that its point cannot separate thousands.
+/// Formats a number with the 15 significant digits that a spreadsheet keeps. Three decimals are
+/// padded to four, so that the point is not mistaken for a thousands separator.
 fn number(value: f64) -> String {
     if value.abs() >= 1e15 {
         return format!("{value:E}").replace('E', "E+");
     }
+
     let text = format!("{value:.14e}").parse().unwrap_or(value).to_string();
     if text
         .split_once('.')
@@ -70,7 +73,8 @@ fn text(cell: &DataRef<'_>, format: &str) -> String {
     }
 }
 
-/// Returns the positions of a sheet's formulas, unless a spreadsheet has calculated them.
+/// Returns the positions of a sheet's formulas if none has a saved result. Otherwise a spreadsheet
+/// has calculated the sheet, and the set is empty.
 fn uncalculated(
     workbook: &mut Xlsx<BufReader<File>>,
     sheet: &str,
@@ -87,6 +91,7 @@ fn uncalculated(
             (None, _) => continue,
         };
     }
+
     Ok(found)
 }
 
@@ -100,9 +105,11 @@ fn check_size(file: &File) -> Result<(), TillError> {
     if left == 0 { Err(too_large()) } else { Ok(()) }
 }
 
-/// Without `sheet`, exactly one visible sheet must have cells.
+/// Writes a sheet to a temporary CSV file. If `sheet` is `None`, exactly one visible sheet must
+/// have cells.
 pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError> {
     check_size(&file)?;
+
     let mut workbook = Xlsx::new(BufReader::new(file)).map_err(unreadable)?;
     let visible = workbook
         .sheets_metadata()
@@ -124,6 +131,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
             "choose one with --sheet",
         ));
     };
+
     let formulas = uncalculated(&mut workbook, name)?;
     let merged = workbook
         .merge_cells_by_sheet_name(name)
@@ -134,6 +142,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
             .filter(|area| area.end.0 > area.start.0)
             .map(|area| area.start),
     );
+
     let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
     let mut out = BufWriter::new(crate::repeats::temporary()?);
     let mut at = (0, 0);
@@ -143,6 +152,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
         if (row, column) < at || row >= MAX_ROWS || column as usize >= MAX_COLUMNS {
             return Err(unreadable("its cells are out of order"));
         }
+
         let format = cells
             .styles()
             .get(style)
@@ -162,6 +172,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
             }
             value => value,
         };
+
         let commas = ",".repeat((column - if row == at.0 { at.1 } else { 0 }) as usize);
         write!(
             out,
@@ -169,10 +180,12 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
             "\n".repeat((row - at.0) as usize)
         )?;
         at = (row, column);
+
         written += (commas.len() + value.len()) as u64;
         if written > MAX_UNPACKED {
             return Err(too_large());
         }
     }
+
     Ok(out.into_inner().map_err(io::IntoInnerError::into_error)?)
 }

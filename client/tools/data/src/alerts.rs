@@ -9,8 +9,9 @@ use wmall_chain_runtime::points::{Change, Customer};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, DAY_MS};
 
-/// The days that are checked, and the days before each that show what is usual.
+/// Number of recent days that are checked for alerts.
 pub(crate) const CHECKED_DAYS: u64 = 7;
+/// Number of days before each checked day that form its baseline.
 pub(crate) const USUAL_DAYS: u64 = 28;
 const MIN_SAMPLES: usize = 5;
 
@@ -31,12 +32,14 @@ pub enum AlertKind {
     HighWriteOffs,
     /// The units of POINT that the shop refunded for shipped orders.
     HighRefunds,
-    /// The number of a buyer's shipped orders with a refund, if these are at least three and most of its orders.
+    /// The number of a buyer's shipped orders with a refund, if there are at least three and they
+    /// are the majority of its shipped orders.
     RepeatedRefunds,
 }
 
 impl AlertKind {
-    /// Returns the decimals of an alert's figures, given those of the merchant's points.
+    /// Returns the number of decimals of an alert's figures. `of_points` is the number of decimals
+    /// of the merchant's points.
     pub fn decimals(self, of_points: u8) -> u8 {
         match self {
             Self::HighRefunds => wmall_chain_runtime::point::POINT_DECIMALS,
@@ -46,14 +49,14 @@ impl AlertKind {
     }
 }
 
-/// Something to look into.
+/// Unusual activity of one account on one day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "ShopAlert")]
 #[non_exhaustive]
 pub struct Alert {
     /// The start of the UTC day, in milliseconds since the Unix epoch.
     pub day_ms: u64,
-    /// What is unusual. It also gives the unit.
+    /// The kind of activity, which also determines the unit of `value` and `usual`.
     pub kind: AlertKind,
     /// The key, the shop or the buyer.
     pub account: AccountId,
@@ -65,11 +68,13 @@ pub struct Alert {
     pub usual: u64,
 }
 
+/// The daily sums and order statistics from which alerts are computed.
 #[derive(Default)]
 pub(crate) struct Activity {
     /// By kind, day and account.
     sums: BTreeMap<(AlertKind, u64, AccountId), u64>,
-    /// Each buyer's shipped orders, those with a refund, and the day of the last refund.
+    /// For each buyer: the number of shipped orders, the number of these with a refund, and the day
+    /// of the last refund.
     buyers: BTreeMap<AccountId, [u64; 3]>,
     /// The totals of the shipped orders.
     totals: Vec<u64>,
@@ -102,11 +107,13 @@ impl Activity {
         self.add(kind, at_ms, sender, units);
     }
 
-    /// An order's refunds count on the day on which its last return or dispute ended.
+    /// Counts an order if it was shipped. Its refunds count on the day on which its last return or
+    /// dispute ended.
     pub(crate) fn add_order(&mut self, order: &Order) {
         if order.entered_ms(OrderState::Shipped).is_none() {
             return;
         }
+
         let ended = order
             .history
             .windows(2)
@@ -116,6 +123,7 @@ impl Activity {
             .unwrap_or(&order.history)
             .last()
             .map_or(0, |change| change.at_ms);
+
         self.totals.push(order.total);
         let [shipped, refunded, day] = self.buyers.entry(order.buyer).or_default();
         *shipped += 1;
@@ -142,12 +150,14 @@ impl Activity {
             .filter(|((.., other), _)| *other == account)
             .map(|(_, sum)| *sum)
             .collect();
+
         [own, earlier.map(|(_, sum)| *sum).collect()]
             .into_iter()
             .find(|all: &Vec<u64>| all.len() >= MIN_SAMPLES)
     }
 
-    /// Returns what is usual, if a sum is unusual.
+    /// Returns the baseline if `value` is unusually high, and `None` otherwise. The baseline is 0
+    /// for activity without one.
     fn exceeded(&self, kind: AlertKind, day: u64, account: AccountId, value: u64) -> Option<u64> {
         let Some(samples) = self
             .samples(kind, day, account)
@@ -164,6 +174,7 @@ impl Activity {
             };
             return (value > limit).then_some(0);
         };
+
         let usual = median(samples.clone());
         let spread = median(samples.iter().map(|sum| sum.abs_diff(usual)).collect());
         (value
@@ -189,6 +200,7 @@ impl Activity {
                     usual: self.exceeded(kind, day, account, value)?,
                 })
             });
+
         let repeated = self
             .buyers
             .iter()
@@ -202,6 +214,7 @@ impl Activity {
                 };
                 (value >= 3 && 2 * value > shipped && is_recent(day)).then_some(alert)
             });
+
         let mut all = Vec::from_iter(high.chain(repeated));
         all.sort_by_key(|alert| std::cmp::Reverse(alert.day_ms));
         all
@@ -231,6 +244,7 @@ mod tests {
             );
         }
         assert_eq!(activity.alerts(30 * DAY_MS), []);
+
         activity.add(AlertKind::HighAwards, 30 * DAY_MS, quiet, 300);
         activity.add(AlertKind::HighAwards, 29 * DAY_MS, new, 50_000);
         activity.add(AlertKind::HighReversals, 28 * DAY_MS, busy, 5000);
@@ -242,6 +256,7 @@ mod tests {
                 .map(|alert| (alert.account, alert.value)),
         );
         assert_eq!(found, [(quiet, 390), (new, 50_000), (busy, 5000)]);
+
         assert_eq!(activity.alerts(37 * DAY_MS), []);
     }
 }

@@ -12,7 +12,7 @@ use wmall_ledger::{AccountId, DAY_MS};
 pub struct Purchase {
     /// The buyer.
     pub buyer: AccountId,
-    /// When it was placed, in milliseconds since the Unix epoch.
+    /// When the order was placed, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The units of POINT that were not refunded.
     pub value: u64,
@@ -52,14 +52,14 @@ pub struct CustomerScore {
     pub days: u64,
     /// Number of orders.
     pub orders: u64,
-    /// Their value in units of POINT.
+    /// The total value of the orders, in units of POINT.
     #[serde(with = "Decimal")]
     pub spent: u64,
-    /// 5, less 1 for each of 30, 60, 120 and 240 days that have passed.
+    /// Starts at 5, and drops by 1 at 30, 60, 120 and 240 days after the last order.
     pub recency: u8,
-    /// The fifth of all customers by orders. Equal customers share their middle rank.
+    /// The customer's quintile by number of orders. Tied customers share their middle rank.
     pub frequency: u8,
-    /// Likewise by value.
+    /// The customer's quintile by amount spent.
     pub value: u8,
     /// The group that follows from the scores.
     pub segment: Segment,
@@ -75,18 +75,19 @@ pub struct SegmentTotal {
     pub customers: u64,
     /// Number of their orders.
     pub orders: u64,
-    /// Their value in units of POINT.
+    /// The total value of the orders, in units of POINT.
     #[serde(with = "Decimal")]
     pub spent: u64,
 }
 
+/// Returns the quintile of `own` in `sorted`, from 1 to 5. Ties share their middle rank.
 fn fifth(sorted: &[u64], own: u64) -> u8 {
     let ranks = sorted.partition_point(|other| *other < own)
         + sorted.partition_point(|other| *other <= own);
     (1 + 5 * ranks / (2 * sorted.len())) as u8
 }
 
-/// Scores each buyer at a time. The most valuable comes first.
+/// Scores each buyer as of `now_ms`. The highest spender comes first.
 pub fn scores(purchases: &[Purchase], now_ms: u64) -> Vec<CustomerScore> {
     let mut buyers = BTreeMap::<AccountId, [u64; 3]>::new();
     for purchase in purchases {
@@ -95,11 +96,13 @@ pub fn scores(purchases: &[Purchase], now_ms: u64) -> Vec<CustomerScore> {
         *orders += 1;
         *spent = spent.saturating_add(purchase.value);
     }
+
     let [by_orders, by_value] = [1, 2].map(|column| {
         let mut all = Vec::from_iter(buyers.values().map(|figures| figures[column]));
         all.sort_unstable();
         all
     });
+
     let mut all = Vec::from_iter(
         buyers
             .into_iter()
@@ -116,6 +119,7 @@ pub fn scores(purchases: &[Purchase], now_ms: u64) -> Vec<CustomerScore> {
                     (_, 4.., _) | (_, _, 4..) => Segment::AtRisk,
                     _ => Segment::Dormant,
                 };
+
                 CustomerScore {
                     account,
                     days,
@@ -128,11 +132,12 @@ pub fn scores(purchases: &[Purchase], now_ms: u64) -> Vec<CustomerScore> {
                 }
             }),
     );
+
     all.sort_by_key(|score| std::cmp::Reverse(score.spent));
     all
 }
 
-/// Sums the customers of each segment that has any.
+/// Returns the totals of each non-empty segment.
 pub fn segments(scores: &[CustomerScore]) -> Vec<SegmentTotal> {
     let mut all = BTreeMap::new();
     for &CustomerScore {
@@ -152,6 +157,7 @@ pub fn segments(scores: &[CustomerScore]) -> Vec<SegmentTotal> {
         total.orders += orders;
         total.spent = total.spent.saturating_add(spent);
     }
+
     all.into_values().collect()
 }
 
@@ -161,7 +167,7 @@ pub fn segments(scores: &[CustomerScore]) -> Vec<SegmentTotal> {
 pub struct Cohort {
     /// Such as `2026-01`.
     pub month: String,
-    /// How many of them ordered in that month, and in each later one up to now.
+    /// How many of the cohort's customers ordered in `month`, and in each later month up to now.
     pub active: Vec<u64>,
 }
 
@@ -175,6 +181,7 @@ impl Cohort {
     }
 }
 
+/// Returns the calendar month in UTC, counted from January of year 0.
 fn month_of(at_ms: u64) -> usize {
     let at = time::UtcDateTime::from_unix_timestamp((at_ms / 1000) as i64)
         .unwrap_or(time::UtcDateTime::MAX);
@@ -188,6 +195,7 @@ pub fn cohorts(purchases: &[Purchase], now_ms: u64) -> Vec<Cohort> {
             .iter()
             .map(|one| (month_of(one.at_ms.min(now_ms)), one.buyer)),
     );
+
     let mut firsts = BTreeMap::new();
     let mut all = BTreeMap::new();
     for (month, buyer) in visits {
@@ -195,6 +203,7 @@ pub fn cohorts(purchases: &[Purchase], now_ms: u64) -> Vec<Cohort> {
         all.entry(first)
             .or_insert_with(|| vec![0; month_of(now_ms) - first + 1])[month - first] += 1;
     }
+
     all.into_iter()
         .map(|(first, active)| Cohort {
             month: format!("{}-{:02}", first / 12, first % 12 + 1),
@@ -224,6 +233,7 @@ mod tests {
             value,
             products: Vec::new(),
         });
+
         let found = Vec::from_iter(
             scores(&all, 151 * DAY_MS)
                 .iter()
@@ -240,6 +250,7 @@ mod tests {
                 (3, Dormant)
             ]
         );
+
         assert_eq!(
             cohorts(&all, 151 * DAY_MS)[0],
             Cohort {

@@ -1,4 +1,4 @@
-//! Forecasts a week of redemptions, and measures the method on the weeks before.
+//! Forecasts a week of redemptions, and backtests the forecast on earlier weeks.
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -24,9 +24,10 @@ pub struct RedemptionForecast {
     pub days: Vec<DayForecast>,
     /// Number of past days that were forecast from the days before them.
     pub tested_days: u64,
-    /// The sum of their absolute errors, in percent of their redemptions. Null if they had none.
+    /// The total absolute error on the tested days, in percent of their actual redemptions. Null if
+    /// they had no redemptions.
     pub error_percent: Option<u64>,
-    /// The same for simply repeating the week before.
+    /// The same error for a naive forecast that repeats the previous week.
     pub naive_error_percent: Option<u64>,
 }
 
@@ -38,11 +39,13 @@ fn expected(history: &[u64], day: usize, weeks: usize) -> u64 {
 }
 
 impl RedemptionForecast {
-    /// `history` has the units of each whole day before the one that starts at `today_ms`, oldest first.
+    /// Forecasts the week that starts at `today_ms`. `history` has the units of each earlier whole
+    /// day, oldest first.
     pub fn new(history: &[u64], today_ms: u64) -> Self {
         if history.len() < 7 {
             return Self::default();
         }
+
         let tested = 7..history.len();
         let actual: u128 = tested.clone().map(|day| u128::from(history[day])).sum();
         let error = |weeks| {
@@ -53,6 +56,7 @@ impl RedemptionForecast {
                 .checked_div(actual)
                 .map(|percent| percent.try_into().unwrap_or(u64::MAX))
         };
+
         let day = |ahead| DayForecast {
             day_ms: today_ms + ahead as u64 * DAY_MS,
             units: expected(history, history.len() + ahead, 4),
@@ -76,6 +80,7 @@ mod tests {
             .map(|saturday| [0, 0, 0, 0, 0, saturday, 25])
             .concat();
         let forecast = RedemptionForecast::new(&history, 0);
+
         assert_eq!(
             Vec::from_iter(forecast.days.iter().map(|day| day.units)),
             [0, 0, 0, 0, 0, 20, 25]
@@ -88,6 +93,7 @@ mod tests {
             ),
             (14, Some(20), Some(30))
         );
+
         assert_eq!(RedemptionForecast::new(&history[..6], 0).days, []);
     }
 }

@@ -1,4 +1,4 @@
-//! How far orders get.
+//! The order funnel: how many orders reach each state.
 
 use schemars::JsonSchema;
 use serde::Serialize;

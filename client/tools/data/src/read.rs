@@ -20,8 +20,8 @@ const MAX_PURCHASES: usize = 200_000;
 const MAX_PAGES: usize = 1000;
 const FORECAST_DAYS: u64 = 84;
 
-/// The insights of one merchant. The client needs that merchant's token, that of its staff, or an auditor's. All methods
-/// fail with the [common errors](ChainClient#errors).
+/// Reads the insights of one merchant. The client needs a token of the merchant, of its staff or of
+/// an auditor. All methods fail with the [common errors](ChainClient#errors).
 #[derive(Clone, Copy)]
 pub struct Insights<'a> {
     /// The chain.
@@ -36,7 +36,8 @@ pub struct Insights<'a> {
 pub struct Recent<T> {
     /// The result.
     pub result: T,
-    /// If there was too much to read, or the index is short, the time before which the inputs are left out.
+    /// The time before which inputs were omitted, because there was too much to read or the index
+    /// does not reach back far enough. `None` if nothing was omitted.
     pub cut_ms: Option<u64>,
 }
 
@@ -49,6 +50,7 @@ fn entries(unsigned: &Unsigned, receipt: &Receipt, of: AccountId) -> Option<Vec<
     let Act::Record { merchant, entries } = Act::of(&unsigned.body)? else {
         return None;
     };
+
     let results = Event::of(receipt).filter_map(|event| match event {
         Event::Recorded { units, .. } => Some(Some(units)),
         Event::Repeated { .. } => Some(None),
@@ -63,18 +65,21 @@ fn entries(unsigned: &Unsigned, receipt: &Receipt, of: AccountId) -> Option<Vec<
     })
 }
 
-/// The claim of a voucher burns a debt, and the council burns the points of a retired listing.
+/// Whether a transaction's burns are not redemptions: claiming a voucher burns a debt, and the
+/// council burns the points of a retired listing.
 fn is_no_redemption(unsigned: &Unsigned) -> bool {
     unsigned.sender == wmall_ledger::council()
         || matches!(Act::of(&unsigned.body), Some(Act::Claim { .. }))
 }
 
 impl Insights<'_> {
-    /// Returns the closed orders that are not pruned. Of a large shop it returns the newest 200,000, or two million lines.
+    /// Returns the closed orders that are not pruned. For a large shop, only the newest are
+    /// returned, up to 200,000 orders or two million order lines.
     pub async fn purchases(self) -> Result<Recent<Vec<Purchase>>, ChainError> {
         let mut result = Vec::new();
         let mut count = 0;
         let mut until_ms = u64::MAX;
+
         // The list is oldest first, so it is read in windows from the present backwards.
         for from_ms in [1, 7]
             .into_iter()
@@ -97,6 +102,7 @@ impl Insights<'_> {
                     value: order.kept(),
                     products,
                 }));
+
                 count += lines.len().max(1);
                 fits = count <= MAX_LINES && result.len() <= MAX_PURCHASES;
                 fits
@@ -104,6 +110,7 @@ impl Insights<'_> {
             self.chain
                 .each_sale(self.merchant, from_ms..until_ms, 0, visit)
                 .await?;
+
             if !fits {
                 result.truncate(whole);
                 return Ok(Recent {
@@ -113,13 +120,15 @@ impl Insights<'_> {
             }
             until_ms = from_ms;
         }
+
         Ok(Recent {
             result,
             cut_ms: None,
         })
     }
 
-    /// Visits the orders that were placed since a time, newest first. Returns the time at which it stopped early.
+    /// Visits the orders placed since `since_ms`, newest first. If `MAX_PAGES` is reached, returns
+    /// the time of the oldest order visited.
     async fn orders(
         self,
         since_ms: u64,
@@ -136,11 +145,13 @@ impl Insights<'_> {
             let mut page: Vec<Order> = self.chain.mall(query).await?;
             page.retain(|order| placed_ms(order) >= since_ms);
             page.iter().for_each(&mut visit);
+
             last = page.pop();
             if last.is_none() {
                 break;
             }
         }
+
         Ok(last.as_ref().map(placed_ms))
     }
 
@@ -154,6 +165,7 @@ impl Insights<'_> {
         let rpc = self.chain.any_indexed(0).await?;
         let mut filter = ActivityFilter::default();
         let mut oldest_ms = u64::MAX;
+
         for _ in 0..MAX_PAGES {
             let page = rpc.activity(feed, filter, 100).await?;
             for entry in page.entries {
@@ -161,6 +173,7 @@ impl Insights<'_> {
                 if oldest_ms < since_ms {
                     return Ok(None);
                 }
+
                 let transaction = entry
                     .transaction
                     .map(|bytes| decode::<Transaction>(&bytes.0))
@@ -171,6 +184,7 @@ impl Insights<'_> {
                     &decode(&entry.receipt.0)?,
                 );
             }
+
             let Some(next) = page.next else {
                 let first = if page.first_indexed > 1 {
                     self.chain.block(Some(page.first_indexed)).await?.time_ms
@@ -181,6 +195,7 @@ impl Insights<'_> {
             };
             filter.before = Some(next);
         }
+
         Ok(Some(oldest_ms))
     }
 
@@ -193,9 +208,10 @@ impl Insights<'_> {
         Ok(Recent { result, cut_ms })
     }
 
-    /// Forecasts from the last twelve weeks. A validator must keep a transaction index.
+    /// Forecasts redemptions from the last twelve weeks. A validator must keep a transaction index.
     pub async fn forecast(self) -> Result<Recent<RedemptionForecast>, ChainError> {
         let points = self.chain.points(&self.merchant).await?.asset;
+
         let mut days = BTreeMap::<u64, u64>::new();
         let visit = |at_ms, unsigned: Option<&Unsigned>, receipt: &Receipt| {
             let sum = days.entry(at_ms / DAY_MS).or_default();
@@ -218,11 +234,13 @@ impl Insights<'_> {
         let cut_ms = self
             .feed(Feed::Supply(points.0), days_ago(FORECAST_DAYS + 1), visit)
             .await?;
+
         let today = now_ms() / DAY_MS;
         // The oldest day may be incomplete.
         let first = days.keys().next().map_or(today, |oldest| oldest + 1);
         let history =
             Vec::from_iter((first..today).map(|day| days.get(&day).copied().unwrap_or(0)));
+
         Ok(Recent {
             result: RedemptionForecast::new(&history, today * DAY_MS),
             cut_ms,
@@ -233,6 +251,7 @@ impl Insights<'_> {
     pub async fn alerts(self) -> Result<Recent<Vec<Alert>>, ChainError> {
         let merchant = self.merchant;
         let mut activity = Activity::default();
+
         let visit = |at_ms, unsigned: Option<&Unsigned>, receipt: &Receipt| {
             let Some(unsigned) = unsigned else { return };
             for (change, units) in entries(unsigned, receipt, merchant).unwrap_or_default() {
@@ -246,9 +265,11 @@ impl Insights<'_> {
                 visit,
             )
             .await?;
+
         let orders_cut = self
             .orders(days_ago(90), |order| activity.add_order(order))
             .await?;
+
         let mut before = None;
         for _ in 0..if self.chain.protocol().await? >= 4 {
             MAX_PAGES
@@ -270,9 +291,11 @@ impl Insights<'_> {
                     .sum();
                 activity.add(AlertKind::HighWriteOffs, record.at_ms, record.by, units);
             }
+
             let Some(last) = page.last() else { break };
             before = Some(last.number);
         }
+
         Ok(Recent {
             result: activity.alerts(now_ms()),
             cut_ms: feed_cut.max(orders_cut),

@@ -6,13 +6,14 @@ use crate::customers::Purchase;
 
 /// A pair is shown only if this many different buyers have had it in one order.
 const MIN_BUYERS: u32 = 5;
-/// A longer order says little about any pair, and its work is quadratic.
+/// Orders with more products are ignored: they say little about any pair, and their number of pairs
+/// is quadratic.
 const MAX_PRODUCTS: usize = 100;
 
-/// What has been learnt from a shop's orders.
+/// An index of a shop's orders, for finding products that are often bought together.
 #[derive(Debug, Default)]
 pub struct BoughtTogether {
-    /// In order of their buyers.
+    /// Sorted by buyer, so that distinct buyers can be counted in one pass.
     purchases: Vec<Purchase>,
     /// The indexes of the purchases that have each product.
     with: HashMap<u32, Vec<u32>>,
@@ -23,6 +24,7 @@ impl BoughtTogether {
     pub fn new(mut purchases: Vec<Purchase>) -> Self {
         purchases.retain(|purchase| purchase.products.len() <= MAX_PRODUCTS);
         purchases.sort_by_key(|purchase| purchase.buyer);
+
         let mut with = HashMap::<u32, Vec<u32>>::new();
         for (index, purchase) in (0..).zip(&mut purchases) {
             purchase.products.sort_unstable();
@@ -32,10 +34,11 @@ impl BoughtTogether {
                 .iter()
                 .for_each(|product| with.entry(*product).or_default().push(index));
         }
+
         Self { purchases, with }
     }
 
-    /// Returns the result of [`Self::with`] for every product that has one.
+    /// Returns the result of [`Self::with`] for every product, omitting empty lists.
     pub fn lists(&self, count: usize) -> HashMap<u32, Vec<u32>> {
         self.with
             .keys()
@@ -44,8 +47,9 @@ impl BoughtTogether {
             .collect()
     }
 
-    /// Returns up to `count` other products. They rank by the buyers that ordered both together, divided by the square root
-    /// of the other product's orders, so that best sellers do not fill every list.
+    /// Returns up to `count` products that are often bought with `product`. Each is ranked by the
+    /// number of buyers that ordered both together, divided by the square root of its own number of
+    /// orders, so that best sellers do not fill every list.
     pub fn with(&self, product: u32, count: usize) -> Vec<u32> {
         let mut pairs = HashMap::new();
         for index in self.with.get(&product).into_iter().flatten() {
@@ -57,6 +61,7 @@ impl BoughtTogether {
                 *buyers += u32::from(last.replace(buyer) != Some(buyer));
             }
         }
+
         let frequent = pairs
             .into_iter()
             .filter(|(_, (buyers, _))| *buyers >= MIN_BUYERS);
@@ -87,6 +92,7 @@ mod tests {
                 order(buyer.min(3), &[1, 4]),
             ]
         });
+
         assert_eq!(BoughtTogether::new(all.collect()).with(1, 9), [3, 2]);
     }
 }

@@ -126,5 +126,6 @@ pub fn with_causes(error: &dyn std::error::Error) -> String {
         }
         cause = error.source();
     }
+
     text
 }

@@ -56,8 +56,9 @@ fn part_name(target: &OsStr) -> OsString {
 }
 
 impl PartFile {
-    /// Creates or reopens the part file for `target` in `directory`, without following symbolic links. Returns
-    /// `None` if another process has locked it, or if it is not a regular file that only this user's name refers to.
+    /// Creates or reopens the part file for `target` in `directory`, without following symbolic
+    /// links. Returns `None` if another process has locked the part file, or if it is not a regular
+    /// file with a single hard link that this user owns.
     pub fn open(directory: OwnedFd, target: &OsStr, size: u64) -> io::Result<Option<Self>> {
         let name = part_name(target);
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
@@ -72,12 +73,14 @@ impl PartFile {
             }
             Err(error) => return Err(error.into()),
         };
+
         match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Err(Errno::WOULDBLOCK) => return Ok(None),
             // The file system has no locks, so only a file that this process created is known to be its own.
             Err(_) if !created => return Ok(None),
             _ => {}
         }
+
         // The previous holder of the lock may have renamed the file after it was opened here.
         let stat = rustix::fs::fstat(&file)?;
         let named = rustix::fs::statat(&directory, &name, AtFlags::SYMLINK_NOFOLLOW);
@@ -86,6 +89,7 @@ impl PartFile {
         if !(is_own && is_regular && named.is_ok_and(|named| named.st_ino == stat.st_ino)) {
             return Ok(None);
         }
+
         let part = Self {
             directory,
             target: target.into(),
@@ -114,8 +118,8 @@ impl PartFile {
         self.file.write_all_at(content, 0)
     }
 
-    /// Completes the file that `download` refers to. Chunks that are intact in the part file
-    /// or in `older`, a previous version, are not downloaded. Returns the number of bytes that were.
+    /// Completes the file that `download` refers to, and returns the number of bytes downloaded.
+    /// Chunks that are intact in the part file or in `older`, a previous version, are reused.
     pub async fn fill(
         &self,
         download: &Download,
@@ -126,6 +130,7 @@ impl PartFile {
             what: "writing the output",
             source,
         };
+
         let file = self.file.try_clone().map_err(failed)?;
         let chunks = download.manifest().clone();
         let has_content = older.is_some() || file.metadata().map_err(failed)?.len() > 0;
@@ -135,6 +140,7 @@ impl PartFile {
         } else {
             download.keys().cloned()
         };
+
         let size = download.size();
         let checking = wmall_tasks::blocking(move || {
             missing_ranges(
@@ -149,6 +155,7 @@ impl PartFile {
             .map_err(io::Error::other)
             .flatten()
             .map_err(failed)?;
+
         let total: u64 = missing.iter().map(|range| range.end - range.start).sum();
         let writer = tokio::fs::File::from_std(self.file.try_clone().map_err(failed)?);
         let mut writer = BufWriter::with_capacity(WRITE_BYTES, writer);
@@ -164,6 +171,7 @@ impl PartFile {
                 .copy_to(&mut writer, Some(Arc::new(move |n| progress(done + n))))
                 .await?;
         }
+
         Ok(total)
     }
 
@@ -189,8 +197,8 @@ impl Drop for PartFile {
     }
 }
 
-/// Returns the byte ranges that `part` lacks, after copying the matching chunks from `older` into it. A sealed
-/// object comes with its keys and the size of its content.
+/// Returns the byte ranges that `part` lacks, after copying the matching chunks from `older` into
+/// it. For a sealed object, `sealed` holds the keys and the plaintext size.
 fn missing_ranges(
     part: &File,
     older: Option<&File>,
@@ -204,9 +212,11 @@ fn missing_ranges(
         .map(|(keys, _)| keys.sealer())
         .transpose()
         .map_err(io::Error::other)?;
+
     if sealer.is_some() && !(manifest.chunk_size() as usize).is_multiple_of(SEGMENT) {
         return Ok(std::iter::once(0..size).collect());
     }
+
     for (number, id) in manifest.chunks().iter().enumerate() {
         let stored = number as u64 * u64::from(manifest.chunk_size());
         let [start, end] = [stored, stored + u64::from(manifest.chunk_size())].map(|offset| {
@@ -216,6 +226,7 @@ fn missing_ranges(
                 .min(size)
         });
         buffer.resize((end - start) as usize, 0);
+
         let is_last = number + 1 == manifest.chunks().len();
         let mut is_in = |file: &File| {
             file.read_exact_at(&mut buffer, start).is_ok()
@@ -231,15 +242,17 @@ fn missing_ranges(
             part.write_all_at(&buffer, start)?;
             continue;
         }
+
         match missing.last_mut() {
             Some(last) if last.end == start => last.end = end,
             _ => missing.push(start..end),
         }
     }
+
     Ok(missing)
 }
 
-/// Returns the id of the chunk at the offset `stored` of a sealed file, from its content.
+/// Encrypts `content` as the chunk at offset `stored` of a sealed file, and returns the chunk's id.
 fn sealed_id(sealer: &mut Sealer, stored: u64, content: &[u8], is_last: bool) -> Option<ChunkId> {
     let mut hasher = blake3::Hasher::new();
     sealer.seek(stored);
@@ -267,11 +280,13 @@ mod tests {
             file
         });
         part.write_all_at(b"damage", CHUNK + 1).unwrap();
+
         let tail = 4 * CHUNK..manifest.size();
         assert_eq!(
             missing_ranges(&part, None, &manifest, None).unwrap(),
             [CHUNK..2 * CHUNK, tail.clone()]
         );
+
         assert_eq!(
             missing_ranges(&part, Some(&older), &manifest, None).unwrap(),
             std::slice::from_ref(&tail)
@@ -290,9 +305,11 @@ mod tests {
         let stored = keys.seal(&content).unwrap();
         let ids = stored.chunks(2 * CHUNK as usize).map(ChunkId::of).collect();
         let manifest = Manifest::new(stored.len() as u64, 2 * CHUNK as u32, ids).unwrap();
+
         let part = tempfile::tempfile().unwrap();
         part.write_all_at(&content, 0).unwrap();
         part.write_all_at(b"damage", 3 * CHUNK).unwrap();
+
         let missing = missing_ranges(&part, None, &manifest, Some((keys, 5 * CHUNK))).unwrap();
         assert_eq!(
             missing,
@@ -311,8 +328,10 @@ mod tests {
             )
             .unwrap()
         };
+
         let first = open("a");
         assert!(first.is_some() && open("a").is_none());
+
         let other = directory.path().join("other");
         std::fs::write(&other, "kept").unwrap();
         std::os::unix::fs::symlink(&other, directory.path().join(".b.wmall-part")).unwrap();

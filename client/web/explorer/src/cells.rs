@@ -1,4 +1,4 @@
-//! The values that pages share, each with its text, its link and its JSON form.
+//! The table cells that several pages use. A cell has a text, an optional link and a JSON value.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ pub(crate) fn count(number: u64) -> Cell {
     Cell::new(grouped(number, 0), number).class("number")
 }
 
-/// A time, which JSON has in milliseconds since the Unix epoch.
+/// A time. Its JSON value is in milliseconds since the Unix epoch.
 pub(crate) fn time(ms: u64) -> Cell {
     Cell::new(show_time(ms), ms).class("time")
 }
@@ -60,7 +60,7 @@ pub(crate) fn link(text: &str, href: String) -> Cell {
     Cell::new(word(text), href.clone()).link(href)
 }
 
-/// Returns the name that a variant has in JSON, with spaces.
+/// Returns a variant's JSON name for display: translated, and with spaces for underscores.
 pub(crate) fn name_of(variant: impl Serialize) -> String {
     word(
         &json!(variant)

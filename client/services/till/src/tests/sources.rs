@@ -37,6 +37,7 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
         inspect(file, |options| options.file.encoding = name.parse().ok())
             .map(|export| export.findings.preview)
     };
+
     for (encoding, member, note) in [
         (
             GBK,
@@ -65,6 +66,7 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
             read(&encoding.encode(&long).0, ""),
             read(long.as_bytes(), "")
         );
+
         let encoded = encoding.encode(&short).0;
         assert!(
             read(&encoded, "")
@@ -77,6 +79,7 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
                 .unwrap_err()
                 .contains("not valid UTF-8")
         );
+
         assert!(
             read(
                 &[&encoding.encode(&long).0, "3,银卡,5\n".as_bytes()].concat(),
@@ -86,11 +89,13 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
             .contains("some lines are UTF-8")
         );
     }
+
     assert!(
         read(&GBK.encode("reference,member,amount\n1,谢伟,5").0, "")
             .unwrap_err()
             .contains("\"谢伟\" in GBK")
     );
+
     let named = inspect(
         &GBK.encode("单号,会员,amount\n1,金卡,5元").0,
         |options| options.columns = "reference=单号,member=会员".parse().unwrap(),
@@ -115,6 +120,7 @@ fn a_text_in_a_legacy_encoding_is_decoded_exactly_or_rejected() {
             assert_eq!(decode(start).as_deref().unwrap_or(start), start);
         }
     }
+
     assert!(
         crate::decode_text(&GBK.encode("杭州").0)
             .unwrap_err()
@@ -149,12 +155,14 @@ fn a_workbook_gives_the_sales_of_its_csv() {
             row(4, text("B4", "b"), "1.234"),
         ]
         .concat();
+
         let kind = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
         let link = |to, target| {
             format!(
                 r#"<Relationships><Relationship Id="s" Type="{kind}/{to}" Target="{target}"/></Relationships>"#
             )
         };
+
         let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
         for (name, content) in [
             ("xl/styles.xml", r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="0000"/></numFmts><cellXfs><xf numFmtId="0"/><xf numFmtId="164" applyNumberFormat="1"/></cellXfs></styleSheet>"#.into()),
@@ -174,10 +182,12 @@ fn a_workbook_gives_the_sales_of_its_csv() {
             zip.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
             zip.write_all(content.as_bytes()).unwrap();
         }
+
         zip.finish().unwrap().into_inner()
     };
     let read = |file: &[u8]| inspect(file, |_| ()).map(|export| export.findings.preview);
     let workbook = |member| workbook_with(&format!("<v>{member}</v>"), "E2:E4");
+
     assert!(read(&workbook("42")).unwrap()[0].contains("\"0042\""));
     assert!(
         read(&workbook_with("<v>1</v>", "C2:C3"))
@@ -189,11 +199,13 @@ fn a_workbook_gives_the_sales_of_its_csv() {
             .unwrap_err()
             .contains("formula")
     );
+
     let csv = "reference,member,amount\n销1,13800138000,3.00\n\nb,13800138000,1.234";
     assert_eq!(
         read(&workbook("1.3800138E10")).unwrap(),
         read(csv.as_bytes()).unwrap()
     );
+
     assert!(
         read(&workbook("6222021234567890000"))
             .unwrap_err()
@@ -259,6 +271,7 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
             ),
         }
     }
+
     assert_eq!(
         net(
             "reference,member,amount,状态,原单号\n1,7,80,,\n2,7,50,退款成功,1",
@@ -266,6 +279,7 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
         ),
         Ok(30)
     );
+
     let file = b"reference,member,amount\n1,7,5\n1,7,6\n2,7,x\n3,7,5,5\n4,7,5\n,7,5";
     let export =
         Export::inspect(&file[..], &ExportOptions::default(), "1".parse().unwrap()).unwrap();
@@ -297,6 +311,7 @@ fn the_built_in_profiles_read_their_exports() {
             "{name}"
         );
     }
+
     for (file, cause) in [
         (
             "id,status,customer_id,total\n1,shipped,7,5",
@@ -323,6 +338,7 @@ fn the_built_in_profiles_read_their_webhooks() {
         )
         .unwrap()
     };
+
     // The example in Square's documentation.
     let mut headers = axum::http::HeaderMap::new();
     headers.insert(
@@ -357,6 +373,7 @@ fn the_built_in_profiles_read_their_webhooks() {
             json!({ "data": { "type": "payment", "object": { "payment": payment } } }),
         )
     };
+
     for ((name, body), expected) in [
         (woo("processing", 7, json!([])), Some((30, None))),
         (

@@ -49,6 +49,7 @@ pub(super) struct Cursor {
     /// The gaps that no complete run has reported yet.
     #[serde(default)]
     pub(super) gaps: Vec<ExportGap>,
+    /// The precondition for the next write, which detects a concurrent export to the same bucket.
     #[serde(skip)]
     condition: Condition,
 }
@@ -86,7 +87,7 @@ impl Cursor {
             .ok_or(ExportError::Foreign)
     }
 
-    /// Returns the name of a source's progress and files.
+    /// Returns a source's key in `sources`, which is also the prefix of its file names.
     pub(super) fn name_of(&self, source: &Source) -> String {
         match source {
             Source::Blocks | Source::History(..) if self.successions > 0 => {
@@ -96,7 +97,8 @@ impl Cursor {
         }
     }
 
-    /// Returns the last block of which the export has all transactions, and the last of which it may have any.
+    /// Returns the heights of the last fully exported block and of the last block that may be
+    /// partly exported.
     pub(super) fn heights(&self, sources: &[Source]) -> (u64, u64) {
         let by_height = sources
             .iter()

@@ -30,11 +30,13 @@ fn object(prefix: &str, name: &str) -> Result<ObjectName, ClientError> {
 }
 
 impl Destination {
-    /// Keeps other exports out of a directory. In a bucket, the conditions on the cursor do that.
+    /// Locks a directory against other exports. A bucket needs no lock, because the cursor is
+    /// written conditionally.
     pub(super) fn lock(&self) -> Result<Option<File>, ExportError> {
         let Self::Directory(path) = self else {
             return Ok(None);
         };
+
         fs::create_dir_all(path)?;
         let directory = File::open(path)?;
         match directory.try_lock() {
@@ -44,7 +46,8 @@ impl Destination {
         }
     }
 
-    /// Hidden files do not count, because an interrupted write leaves one.
+    /// Whether the destination has no files. Hidden files in a directory are ignored, because an
+    /// interrupted write leaves a hidden file.
     pub(super) async fn is_empty(&self) -> Result<bool, ExportError> {
         Ok(match self {
             Self::Directory(path) => fs::read_dir(path)?
@@ -58,6 +61,7 @@ impl Destination {
         })
     }
 
+    /// Returns a file's content if it exists, and the precondition for replacing it.
     pub(super) async fn read(
         &self,
         name: &str,
@@ -75,7 +79,8 @@ impl Destination {
         }
     }
 
-    /// Returns the condition for replacing what was written.
+    /// Writes a file atomically, and returns the precondition for replacing it. `condition` applies
+    /// only in a bucket.
     pub(super) async fn write(
         &self,
         name: &str,

@@ -18,7 +18,7 @@ pub enum ExportError {
     /// Another export is writing to the destination.
     #[error("another export is writing to this destination")]
     Busy,
-    /// The destination has something else.
+    /// The destination contains other files, or the export of another chain or account.
     #[error("the destination has other files, or the export of another chain or account")]
     Foreign,
     /// The file that records the progress cannot be parsed.

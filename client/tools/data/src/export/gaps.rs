@@ -1,4 +1,5 @@
-//! Where the export of a chain does not end at the block from which its successor starts.
+//! Gaps, which arise when the export of a chain does not end at the block from which the successor
+//! chain starts.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ pub enum GapKind {
 pub struct ExportGap {
     /// The earlier chain's id.
     pub chain: Hex,
-    /// How they differ.
+    /// Whether the blocks are missing from the export or were undone by the successor.
     pub kind: GapKind,
     /// The first block.
     pub first_height: u64,
@@ -44,6 +45,7 @@ pub(super) fn gaps_of(
             last_height: inherited,
         });
     }
+
     if let Some(last) = inherited.filter(|last| begun > *last) {
         gaps.push(ExportGap {
             chain,
@@ -52,5 +54,6 @@ pub(super) fn gaps_of(
             last_height: Some(begun),
         });
     }
+
     gaps
 }

@@ -38,8 +38,9 @@ pub struct Exported {
     pub height: u64,
     /// Number of new rows, by table.
     pub rows: BTreeMap<String, u64>,
-    /// Where the earlier chains' rows do not lead to the opening balances. Only the first complete run on a successor
-    /// reports them, and the table `gaps` keeps them.
+    /// The block ranges because of which the earlier chains' rows do not add up to the opening
+    /// balances. Only the first complete run on a successor reports them; the table `gaps` keeps
+    /// them permanently.
     pub gaps: Vec<ExportGap>,
     /// Why the opening balances of a successor are missing or incomplete, if they are. The next run requests them again.
     pub opening_error: Option<String>,
@@ -53,6 +54,7 @@ async fn sources(chain: &ChainClient, scope: Scope) -> Result<Vec<Source>, Expor
             Source::Sales(account),
         ]);
     }
+
     let mut all = vec![Source::Blocks];
     let mut from = 0;
     loop {
@@ -99,6 +101,7 @@ pub async fn export(
             height: head.final_height,
         });
     }
+
     let mut exported = Exported {
         height: head.final_height,
         rows: BTreeMap::new(),
@@ -109,7 +112,8 @@ pub async fn export(
     match succession::write_opening(chain, &mut cursor, to).await {
         Ok(0) => {}
         Ok(rows) => exported.rows.extend([(OPENING_BALANCES.into(), rows)]),
-        // The balances need F + 1 validators of 0.4.0, and the other tables only one validator.
+        // Continue without the balances: they need F + 1 validators of release 0.4.0 or later,
+        // whereas the other tables need only one validator.
         Err(ExportError::Chain(why)) => exported.opening_error = Some(why.to_string()),
         Err(error) => return Err(error),
     }
@@ -128,6 +132,7 @@ pub async fn export(
             done: [if is_by_time { 0 } else { from_height }, 0],
             writing: None,
         };
+
         loop {
             let Progress { done, writing } = cursor
                 .sources
@@ -151,6 +156,9 @@ pub async fn export(
                 }
                 break;
             }
+
+            // Record the range before writing, so that a rerun after a crash produces the same
+            // files.
             cursor
                 .save(
                     to,
@@ -161,6 +169,7 @@ pub async fn export(
                     },
                 )
                 .await?;
+
             for (table, (bytes, rows)) in &part.tables.0 {
                 let name = format!(
                     "{table}/{}-{:013}-{:06}.jsonl",
@@ -171,6 +180,7 @@ pub async fn export(
                 to.write(&name, bytes, Condition::None).await?;
                 *exported.rows.entry((*table).into()).or_default() += rows;
             }
+
             cursor
                 .save(
                     to,

@@ -1,4 +1,4 @@
-//! The lists that an export reads, each in an order that only grows at its end.
+//! The append-only lists that an export reads: blocks, account histories and closed orders.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,8 @@ use super::tables::Tables;
 /// A part ends once it has this size.
 const PART_BYTES: usize = 8 << 20;
 
-/// A height with an index, or a time with an order's number.
+/// A position in a source: `[block height, index in the block]`, or `[closing time, order id]` for
+/// sales.
 pub(super) type Mark = [u64; 2];
 
 pub(super) enum Source {
@@ -41,7 +42,8 @@ impl Source {
         }
     }
 
-    /// Reads from `from` until before `until`. Unless the part `is_fixed`, it can end earlier, when it is full.
+    /// Reads the rows in `from..until`. Unless `is_fixed` is set, reading stops early once the part
+    /// is full.
     pub(super) async fn read(
         &self,
         chain: &ChainClient,
@@ -54,6 +56,7 @@ impl Source {
             end: from,
         };
         let goes_on = |part: &Part| part.end < until && (is_fixed || !part.is_full());
+
         match self {
             _ if from >= until => {}
             Self::Blocks => {
@@ -66,6 +69,7 @@ impl Source {
                                 .map(|one| (one.unsigned.id(), one.unsigned)),
                         );
                     }
+
                     let height = block.header.sequence.0;
                     for (index, receipt) in (0..).zip(&block.receipts) {
                         part.tables.add_transaction(
@@ -75,6 +79,7 @@ impl Source {
                             receipt,
                         );
                     }
+
                     part.end = [height + 1, 0];
                     Ok(goes_on(&part))
                 });
@@ -96,6 +101,7 @@ impl Source {
                     if mark(page.next) <= part.end {
                         break;
                     }
+
                     for entry in page
                         .entries
                         .into_iter()
@@ -114,6 +120,7 @@ impl Source {
                             &receipt,
                         );
                     }
+
                     part.end = mark(page.next).min(until);
                 }
             }
@@ -134,6 +141,7 @@ impl Source {
                 read.await?;
             }
         }
+
         Ok(part)
     }
 }

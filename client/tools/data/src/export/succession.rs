@@ -13,7 +13,7 @@ use super::gaps::gaps_of;
 use super::source::Source;
 use super::tables::Tables;
 
-/// Writes one part of the tables about a chain's start or end. A repeated call writes the same files.
+/// Writes one part of the gaps or of the opening balances. A repeated call writes the same files.
 async fn write_part(
     to: &Destination,
     chain: Hex,
@@ -77,6 +77,7 @@ async fn write_all_balances(
             break;
         }
     }
+
     Ok(rows)
 }
 
@@ -90,7 +91,7 @@ pub(super) async fn write_opening(
         return Ok(0);
     }
 
-    // The cursor comes first, because a directory with other files is not taken for an export.
+    // Write the cursor first: a destination that has files but no cursor is rejected as foreign.
     cursor.write(to).await?;
 
     for gaps in cursor.gaps.chunk_by(|one, next| one.chain == next.chain) {

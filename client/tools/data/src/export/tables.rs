@@ -10,10 +10,10 @@ use wmall_chain_runtime::{decode_act, decode_event, result_code};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Unsigned};
 
 pub(super) const OPENING_BALANCES: &str = "opening_balances";
-/// The characters of an address that depend only on the first half of the id.
+/// Number of leading characters of an address that depend only on the first half of the account id.
 const PREFIX_LENGTH: usize = 31;
 
-/// The rows of one part, by table, with their number.
+/// The rows of one part: for each table, its JSON Lines and its row count.
 #[derive(Default)]
 pub(super) struct Tables(pub(super) BTreeMap<&'static str, (Vec<u8>, u64)>);
 
@@ -59,7 +59,8 @@ impl Tables {
         *rows += 1;
     }
 
-    /// `unsigned` is `None` for a scheduled action, and for a transaction of which the caller sees only its own part.
+    /// Adds the rows of a transaction, its movements and its events. `unsigned` is `None` for a
+    /// scheduled action, and for a transaction of which the caller sees only its own part.
     pub(super) fn add_transaction(
         &mut self,
         place: PlaceView,
@@ -79,6 +80,7 @@ impl Tables {
             "result": if receipt.code == 0 { "ok" } else { result_code(receipt.code).name }, "fee": receipt.fee,
         });
         self.add("transactions", &row);
+
         for event in &receipt.events {
             let (kind, asset, from, to, units) = match LedgerEvent::of(event) {
                 Some(LedgerEvent::Transfer {
@@ -110,6 +112,7 @@ impl Tables {
                     continue;
                 }
             };
+
             let [payer, payee] = [from, to].map(|account| account.as_ref().map(AccountId::address));
             let row = json!({
                 "transaction_id": id, "time": time, "kind": kind, "asset": asset, "payer": payer, "payee": payee, "units": units,
@@ -142,6 +145,7 @@ impl Tables {
         let [fee, commission, proceeds, points] = order.payout.map_or([0; 4], |paid| {
             [paid.fee, paid.commission, paid.proceeds, paid.points]
         });
+
         let row = json!({
             "order_id": order.id, "merchant": order.merchant.address(), "buyer": order.buyer.address(), "state": order.state,
             "placed": order.entered_ms(OrderState::Placed).and_then(timestamp), "closed": timestamp(closed_ms),
@@ -151,10 +155,12 @@ impl Tables {
             "points": points,
         });
         self.add("orders", &row);
+
         for change in &order.history {
             let row = json!({ "order_id": order.id, "time": timestamp(change.at_ms), "state": change.state, "note": change.note });
             self.add("order_states", &row);
         }
+
         for (line, paid) in lines
             .iter()
             .zip(charges.shares(lines, |line| line.quantity))

@@ -42,6 +42,7 @@ pub(super) async fn copy(
         }
         Err(error) => return Err(error.into()),
     };
+
     if matches!(copied, Copied::New(_) | Copied::Present) {
         let report = new
             .verify(&Source::Object(staging, name), false, None)
@@ -55,9 +56,11 @@ pub(super) async fn copy(
                 .hint("check `wmall health`, then run the same command again"));
         }
     }
+
     Ok(copied)
 }
 
+/// Streams a file from the old cluster into `object` in the new cluster.
 async fn transfer(
     old: &OldCluster,
     new: &Client,
@@ -79,6 +82,7 @@ async fn transfer(
             Err(ClientError::from(other()))
         }
     };
+
     let options = PutOptions {
         chunk_size: Some(file.chunk_size),
         ack: Ack::All,
@@ -86,15 +90,18 @@ async fn transfer(
         before_commit: Some(Arc::new(same_cid)),
         ..PutOptions::default()
     };
+
     let mut child = old.get(file.id)?;
     let mut bytes = child
         .stdout
         .take()
         .ok_or_else(|| TransferError::new(ErrorCode::Internal, "the download has no stdout"))?;
+
     // The upload owns the pipe, so that its failure ends the download.
     let upload = async move { new.put(&mut bytes, &options).await };
     let (uploaded, output) = tokio::join!(upload, child.wait_with_output());
     let output = output.map_err(|e| TransferError::local("cannot run the old binary", &e))?;
+
     match uploaded {
         Ok(summary) => Ok(Copied::New(summary.size)),
         Err(error) if error.code() != ErrorCode::Changed => Err(error.into()),

@@ -75,6 +75,7 @@ pub async fn migrate(
     let scratch = ScratchFolder::beside(&std::env::temp_dir().join("wmall-migrate"));
     let scratch =
         scratch.map_err(|e| TransferError::local("cannot create a temporary directory", &e))?;
+
     let old = OldCluster {
         binary: options.old_binary,
         config: options.old_config,
@@ -82,12 +83,15 @@ pub async fn migrate(
     let snapshot = old.snapshot(&scratch.path().join("before")).await?;
     let mut report = Report::count(&snapshot, now_ms(), options.skip_unreadable, on_event)
         .map_err(unreadable)?;
+
     let migration = Migration::new(old, client, snapshot)?;
     let Migration {
         old, new, snapshot, ..
     } = &migration;
+
     migration.check_target(&mut report).await?;
     warn_of_derived_files(snapshot, &mut report)?;
+
     if !options.dry_run {
         migration.create_pools_and_buckets().await?;
         migration.copy_files(options.jobs, &mut report).await?;
@@ -98,6 +102,7 @@ pub async fn migrate(
             old.snapshot(&scratch.path().join("copied")).await?,
             advice,
         )?;
+
         report.emit(MigrationEvent::Importing);
         references::import_removed(new, snapshot, now_ms()).await?;
         references::import_objects(new, snapshot, &mut report).await?;
@@ -109,6 +114,7 @@ pub async fn migrate(
             old.snapshot(&scratch.path().join("imported")).await?,
             advice,
         )?;
+
         migration.check_counts(&mut report).await?;
         migration.apply_rules().await?;
         migration.remove_staging().await?;
@@ -125,6 +131,7 @@ fn check_unchanged(before: &Snapshot, after: Snapshot, advice: &str) -> Result<(
     {
         return Ok(());
     }
+
     Err(TransferError::new(
         ErrorCode::Changed,
         "the migration is not finished, because the old cluster changed while it was being copied",
@@ -151,6 +158,7 @@ impl Migration {
     fn new(old: OldCluster, new: Client, snapshot: Snapshot) -> Result<Self, TransferError> {
         let pools = snapshot.pools().map_err(unreadable)?;
         let buckets = snapshot.buckets().map_err(unreadable)?;
+
         let mut staging = BTreeMap::new();
         for pool in &pools {
             let name = BucketName::new(format!(
@@ -160,6 +168,7 @@ impl Migration {
             ));
             staging.insert(pool.id, name.map_err(TransferError::usage)?);
         }
+
         Ok(Self {
             old: Arc::new(old),
             new,
@@ -206,6 +215,7 @@ impl Migration {
             tokio::time::sleep(Duration::from_millis(200)).await;
             status = self.new.status().await?;
         }
+
         if status.feature_level < IMPORTS {
             let reason = format!(
                 "the new cluster is at feature level {}, but migration needs level {IMPORTS}",
@@ -215,6 +225,7 @@ impl Migration {
                 TransferError::new(ErrorCode::Unsupported, reason).hint("`wmall upgrade finalize`")
             );
         }
+
         for old in &self.pools {
             if let Some(new) = status.pools.iter().find(|new| {
                 new.name == old.name && (new.scheme, new.pg_bits) != (old.scheme, old.pg_bits)
@@ -230,6 +241,7 @@ impl Migration {
                 )));
             }
         }
+
         let existing = self.new_buckets().await?;
         let is_resumed = self
             .staging
@@ -239,6 +251,7 @@ impl Migration {
             let Some(new) = existing.get(&old.name) else {
                 continue;
             };
+
             let pool = self.pool_name(old.pool)?;
             if !status
                 .pools
@@ -267,6 +280,7 @@ impl Migration {
                 ))?;
             }
         }
+
         let users = self.new.users().await?;
         for old in self.snapshot.users().map_err(unreadable)? {
             if users.iter().any(|new| {
@@ -279,6 +293,7 @@ impl Migration {
                 ))?;
             }
         }
+
         report.check()
     }
 
@@ -300,6 +315,7 @@ impl Migration {
                     TransferError::from(error).hint(hint)
                 })?;
         }
+
         let existing = self.new_buckets().await?;
         let transient = BucketRules {
             undelete_ms: 0,
@@ -313,6 +329,7 @@ impl Migration {
             .buckets
             .iter()
             .map(|bucket| (&bucket.name, bucket.pool, BucketRules::default()));
+
         for (name, pool, rules) in staging
             .chain(plain)
             .filter(|(name, ..)| !existing.contains_key(*name))
@@ -321,6 +338,7 @@ impl Migration {
                 .create_bucket(name.clone(), Some(self.pool_name(pool)?), rules)
                 .await?;
         }
+
         Ok(())
     }
 
@@ -345,6 +363,7 @@ impl Migration {
                 Ok((file, outcomes))
             }
         };
+
         let finish = |(file, outcomes): (OldFile, Vec<Copied>)| {
             report.emit(MigrationEvent::Copied {
                 bytes: file.size * file.pools.len() as u64,
@@ -360,6 +379,7 @@ impl Migration {
             }
             Ok(())
         };
+
         for_each(
             self.snapshot.files().map_err(unreadable)?,
             jobs,
@@ -383,6 +403,7 @@ impl Migration {
                 ))?;
             }
         }
+
         report.check()
     }
 
@@ -390,6 +411,7 @@ impl Migration {
         for user in self.snapshot.users().map_err(unreadable)? {
             self.new.set_scopes(user).await?;
         }
+
         for OldBucket { name, rules, .. } in &self.buckets {
             let change = BucketChange {
                 retention_ms: Some(rules.retention_ms),
@@ -399,6 +421,7 @@ impl Migration {
             };
             self.new.change_bucket(name.clone(), change).await?;
         }
+
         Ok(())
     }
 
@@ -411,6 +434,7 @@ impl Migration {
                     .new
                     .list(bucket.clone(), String::new(), None, 1000)
                     .await?;
+
                 // Purging each name instead would add a line per file to the audit log.
                 let remove = |name| {
                     let new = self.new.clone();
@@ -419,6 +443,7 @@ impl Migration {
                 };
                 for_each(page.into_iter().map(|entry| Ok(entry.name)), 32, remove, Ok).await?;
             }
+
             self.new.remove_bucket(bucket.clone(), true).await?;
         }
         Ok(())

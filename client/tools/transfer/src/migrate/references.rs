@@ -47,6 +47,7 @@ pub(super) async fn import_objects(
             Ok((import(&new, file, reference).await, (bucket, name, file)))
         }
     };
+
     let finish = |(outcome, (bucket, name, file)): (Result<bool, ClientError>, Named<FileId>)| {
         match outcome {
         Ok(true) => Ok(()),
@@ -58,6 +59,7 @@ pub(super) async fn import_objects(
         Err(error) => Err(error.into()),
     }
     };
+
     for_each(
         snapshot.objects().map_err(unreadable)?,
         CONCURRENCY,
@@ -77,6 +79,7 @@ pub(super) async fn import_pins(
         file.as_ref()
             .map_or(true, |file| is_pinned(file.pin, now_ms))
     });
+
     let start = |file: super::snapshot::OldFile| {
         let new = new.clone();
         async move { Ok(import(&new, file.id, Reference::Pin(file.pin)).await?) }
@@ -102,6 +105,7 @@ pub(super) async fn import_removed(
             (bucket, name, versions)
         }))
     });
+
     let start = |versions| import_versions(new.clone(), versions);
     for_each(by_name, CONCURRENCY, start, Ok).await
 }
@@ -117,6 +121,7 @@ async fn import_versions(
             present.swap_remove(index);
             continue;
         }
+
         let TrashRecord {
             object: ObjectRecord {
                 file, modified_ms, ..
@@ -139,6 +144,7 @@ async fn import_versions(
         )
         .await?;
     }
+
     Ok(())
 }
 
@@ -163,6 +169,7 @@ async fn versions_of(
                 .filter(|entry| entry.name == *name)
                 .map(|entry| entry.record),
         );
+
         if after.is_none() {
             return Ok(found);
         }

@@ -64,6 +64,7 @@ pub(super) struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
+    /// Starts a report by counting the snapshot's content.
     pub(super) fn count(
         snapshot: &Snapshot,
         now_ms: u64,
@@ -78,6 +79,7 @@ impl<'a> Report<'a> {
             objects: buckets.iter().map(|bucket| bucket.objects).sum(),
             ..MigrationSummary::default()
         };
+
         for file in snapshot.files()? {
             let file = file?;
             summary.files += 1;
@@ -87,6 +89,7 @@ impl<'a> Report<'a> {
         for removed in snapshot.removed()? {
             summary.removed_objects += u64::from(removed?.2.due_ms > now_ms);
         }
+
         Ok(Self {
             summary,
             on_event,
@@ -124,6 +127,7 @@ impl<'a> Report<'a> {
                  --skip-unreadable {file})"
             ));
         }
+
         self.emit(MigrationEvent::Skipped(format!("file {file}: {why}")));
         self.summary.skipped_files += 1;
         Ok(())
@@ -149,6 +153,7 @@ impl<'a> Report<'a> {
         if self.problems == 0 {
             return Ok(());
         }
+
         let reason = format!(
             "the migration is not finished; problems listed above: {}",
             self.problems

@@ -113,10 +113,12 @@ fn read_pair(reader: &mut impl Read) -> io::Result<Option<Pair>> {
     if key_length == END {
         return Ok(None);
     }
+
     let value_length = u32::from_le_bytes(read_array(reader)?);
     if key_length.max(value_length) > MAX_FIELD {
         return Err(invalid("a record is too long"));
     }
+
     let mut key = vec![0; key_length as usize];
     let mut value = vec![0; value_length as usize];
     reader.read_exact(&mut key)?;
@@ -155,6 +157,7 @@ impl Snapshot {
         if head[..] != [MAGIC, &VERSION.to_le_bytes()].concat() {
             return Ok(None);
         }
+
         let mut file = File::open(path)?;
         let hashed = file.metadata()?.len().saturating_sub(32);
         let hash = blake3::Hasher::new()
@@ -163,6 +166,7 @@ impl Snapshot {
         if hash != read_array::<32>(&mut file)? {
             return Err(invalid("its checksum does not match"));
         }
+
         Ok(Some(Self {
             path: path.into(),
             cluster,
@@ -176,6 +180,7 @@ impl Snapshot {
         parse: fn(&[u8], &[u8]) -> io::Result<T>,
     ) -> io::Result<impl Iterator<Item = io::Result<T>> + use<T>> {
         let mut reader = BufReader::new(File::open(&self.path)?);
+        // Skip the header: magic, version and cluster id.
         read_array::<28>(&mut reader)?;
         let pairs = std::iter::from_fn(move || read_pair(&mut reader).transpose());
         Ok(pairs.filter_map(move |pair| match pair {
@@ -291,6 +296,7 @@ impl Snapshot {
     pub(super) fn digest(&self, cutoff_ms: u64) -> io::Result<blake3::Hash> {
         let mut hasher = blake3::Hasher::new();
         let mut add = |encoded: Vec<u8>| _ = hasher.update(&encoded);
+
         self.pools()?
             .iter()
             .for_each(|pool| add(codec::encode(&pool.name)));
@@ -298,12 +304,14 @@ impl Snapshot {
             .iter()
             .for_each(|bucket| add(codec::encode(&(&bucket.name, bucket.pool, bucket.rules))));
         add(codec::encode(&self.users()?));
+
         for file in self.files()? {
             let OldFile { id, pin, .. } = file?;
             if is_pinned(pin, cutoff_ms) {
                 add(codec::encode(&(id, pin)));
             }
         }
+
         for object in self.objects()? {
             add(codec::encode(&object?));
         }
@@ -313,6 +321,7 @@ impl Snapshot {
                 add(codec::encode(&removed));
             }
         }
+
         Ok(hasher.finalize())
     }
 }

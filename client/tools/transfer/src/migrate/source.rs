@@ -40,6 +40,7 @@ impl OldCluster {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .kill_on_drop(true);
+
         command.spawn().map_err(|e| {
             TransferError::local(format!("cannot run {}", self.binary.display()), &e)
                 .hint("pass the path of the old binary to --old-binary, such as ./wmall-old")
@@ -63,6 +64,7 @@ impl OldCluster {
             .wait_with_output()
             .await
             .map_err(|e| TransferError::local("cannot run the old binary", &e))?;
+
         if !output.status.success() || !path.exists() {
             let reason = format!(
                 "cannot read the old cluster's metadata: {}",
@@ -73,6 +75,7 @@ impl OldCluster {
                  client.toml",
             ));
         }
+
         Snapshot::open(path).map_err(unreadable)?.ok_or_else(|| {
             TransferError::usage(
                 "the cluster in --old-config does not run the first release (format 1)",

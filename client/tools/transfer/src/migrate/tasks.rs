@@ -28,6 +28,7 @@ pub(super) async fn for_each<
         {
             running.spawn_boxed(start(item.map_err(unreadable)?));
         }
+
         let Some(joined) = running.join_next().await else {
             return Ok(());
         };

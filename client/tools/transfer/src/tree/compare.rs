@@ -16,7 +16,8 @@ use crate::error::TransferError;
 /// Number of entries per listing request, and per message from the thread that walks the directory.
 const PAGE: usize = 1000;
 
-/// The objects under the job's prefix that its filter selects, by their names below the prefix.
+/// Lists the objects under the job's prefix that match the job's filter. Names are relative to the
+/// prefix.
 pub(super) struct Objects {
     job: Arc<Job>,
     page: VecDeque<(String, ObjectRecord)>,
@@ -42,6 +43,7 @@ impl Objects {
             filter,
             ..
         } = &*self.job;
+
         while self.page.is_empty() && self.more {
             let (entries, more) = client
                 .list(
@@ -53,6 +55,7 @@ impl Objects {
                 .await?;
             self.after = entries.last().map(|entry| entry.name.clone());
             self.more = more && self.after.is_some();
+
             for entry in entries {
                 let name = entry
                     .name
@@ -63,6 +66,7 @@ impl Objects {
                     .extend(name.map(|name| (name.to_string(), entry.record)));
             }
         }
+
         Ok(!self.page.is_empty())
     }
 
@@ -90,6 +94,7 @@ impl Files {
                 .is_ok()
             {}
         }));
+
         Self {
             pages: Some(pages),
             page: VecDeque::new(),
@@ -114,14 +119,14 @@ impl Files {
     }
 }
 
-/// What one name is on both sides.
+/// A name with its local entry and its remote object, at least one of which exists.
 pub(super) struct Pair {
     pub(super) name: String,
     pub(super) local: Option<Local>,
     pub(super) remote: Option<ObjectRecord>,
 }
 
-/// The merged lists.
+/// Merges the local and remote listings by name.
 pub(super) struct Comparison {
     pub(super) files: Files,
     pub(super) objects: Objects,
@@ -138,6 +143,7 @@ impl Comparison {
     pub(super) async fn next(&mut self) -> Result<Option<Pair>, TransferError> {
         self.files.has_next().await?;
         self.objects.has_next().await?;
+
         let files = &mut self.files.page;
         let objects = &mut self.objects.page;
         let names = [
@@ -147,6 +153,7 @@ impl Comparison {
         let Some(name) = names.into_iter().flatten().min().cloned() else {
             return Ok(None);
         };
+
         let local = files
             .pop_front_if(|(own, _)| *own == name)
             .map(|(_, local)| local);
@@ -171,14 +178,14 @@ impl Parents {
         self.0.push(path.into());
     }
 
-    /// Like [`Self::above`], and removes that path from the set.
+    /// Like [`Self::above`], but also removes the ancestor from the set.
     pub(super) fn take_above(&mut self, path: &str) -> Option<String> {
         let parent = self.above(path)?.to_string();
         self.0.retain(|other| *other != parent);
         Some(parent)
     }
 
-    /// Returns the path of the set that `path` lies below.
+    /// Returns an ancestor of `path` that is in the set.
     pub(super) fn above(&self, path: &str) -> Option<&str> {
         let is_above = |parent: &&String| {
             let is_directory = parent.is_empty() || parent.ends_with('/');
@@ -201,6 +208,7 @@ mod tests {
             parents.add(path);
             found.unwrap_or_default()
         };
+
         let paths = ["a", "a.txt", "a.txt/x", "a/b", "a0", "b/", "b/c", "c"];
         assert_eq!(
             paths.map(&mut above),

@@ -71,8 +71,8 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Returns the CID that the first `size` bytes of the file have with `chunk_size` and a sealed bucket's `keys`, or
-/// `None` if the file is shorter. Rewinds the file.
+/// Computes the CID of the file's first `size` bytes, sealed with `keys` if they are given, and
+/// rewinds the file. Returns `None` if the file is shorter.
 pub(super) fn cid(
     mut file: &File,
     size: u64,
@@ -90,6 +90,7 @@ fn cid_of(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Optio
     let mut chunks = Vec::new();
     let mut buffer = vec![0; size.min(BUFFER_BYTES) as usize];
     let mut left = size;
+
     while left > 0 {
         let mut hasher = blake3::Hasher::new();
         let mut in_chunk = left.min(chunk_size.into());
@@ -105,6 +106,7 @@ fn cid_of(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Optio
         }
         chunks.push(ChunkId(hasher.finalize().into()));
     }
+
     Ok(Some(
         Manifest::new(size, chunk_size, chunks)
             .map_err(io::Error::other)?
@@ -120,7 +122,9 @@ pub(super) fn read_stable(path: &Path, stamp: Stamp) -> io::Result<Option<Vec<u8
         (&file).take(stamp.size + 1).read_to_end(&mut content)?;
         (&file).rewind().map(|()| content)
     };
+
     let content = read()?;
+    // A recently changed file can change again without a new stamp, so read it twice.
     let repeats = !stamp.is_recent() || read()? == content;
     Ok(
         (repeats && content.len() as u64 == stamp.size && stamp.still_describes(&file)?)

@@ -25,7 +25,7 @@ use super::walk::Local;
 use crate::error::{TransferCode, TransferError};
 use crate::part_file::{PartFile, is_part_name};
 
-/// Downloads the new and changed objects. Then removes the planned files.
+/// Downloads the new and changed objects, and then removes the local files in `removals`.
 pub(super) async fn pass(
     job: &Arc<Job>,
     workers: &mut Workers,
@@ -36,6 +36,7 @@ pub(super) async fn pass(
     } else {
         move_obstacles(job, workers, removals).await?
     };
+
     let mut comparison = Comparison::new(job);
     let mut files = Parents::default();
     if comparison.objects.has_next().await? && !job.dry_run {
@@ -43,6 +44,7 @@ pub(super) async fn pass(
             TransferError::local(format!("cannot create {}", job.directory.display()), &error)
         })?;
     }
+
     while let Some(Pair {
         name,
         local,
@@ -59,6 +61,7 @@ pub(super) async fn pass(
                 .record(name, Ok(Outcome::Skipped("it only marks a directory")));
             continue;
         }
+
         let checked = check_name(&name, &files).inspect(|()| files.add(&name));
         let size = Some(object.size);
         let work = |name, meter| {
@@ -71,6 +74,7 @@ pub(super) async fn pass(
         workers.start(name, size, work).await?;
     }
     workers.finish().await?;
+
     if !job.dry_run && workers.report.has_changes() {
         // Each file was synced before its rename. This makes the renames durable.
         let directory = job.directory.clone();
@@ -81,6 +85,7 @@ pub(super) async fn pass(
             TransferError::local(format!("cannot sync {}", job.directory.display()), &error)
         })?;
     }
+
     if removals.is_empty() {
         return Ok(());
     }
@@ -115,8 +120,8 @@ fn check_name(name: &str, files: &Parents) -> Result<(), TransferError> {
         .hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
 }
 
-/// Renames the planned files that are in the way: one where an object needs a directory, and those in a directory where
-/// an object needs a file. Returns their new names.
+/// Moves aside the files in `removals` that block a download: a file where an object needs a
+/// directory, and the files of a directory where an object needs a file. Returns their new names.
 async fn move_obstacles(
     job: &Arc<Job>,
     workers: &Workers,
@@ -126,13 +131,14 @@ async fn move_obstacles(
     let mut extra = Parents::default();
     let mut objects = Parents::default();
     let mut moved = Vec::new();
+
     while let Some(Pair {
         name,
         local,
         remote,
     }) = comparison.next().await?
     {
-        // The obstacle, and the length of the path that both sides need.
+        // The length of the conflicting path prefix, and the file to move.
         let obstacle = match (local, remote) {
             (Some(Local::File(_)), None) if removals.includes(&name) => {
                 extra.add(&name);
@@ -147,6 +153,7 @@ async fn move_obstacles(
         let Some((length, name)) = obstacle else {
             continue;
         };
+
         let aside = format!("{}.wmall-old{}", &name[..length], &name[length..]);
         let root = job.directory.clone();
         let from = name.clone();
@@ -164,9 +171,11 @@ async fn move_obstacles(
             ),
         }
     }
+
     Ok(moved)
 }
 
+/// Removes the local files in `removals` that still have no object.
 async fn remove_extra(
     job: &Arc<Job>,
     workers: &Workers,
@@ -184,6 +193,7 @@ async fn remove_extra(
             remove_file(job, workers, name).await;
         }
     }
+
     Ok(())
 }
 
@@ -201,6 +211,7 @@ async fn remove_file(job: &Job, workers: &Workers, name: String) {
             }
         })
         .await;
+
     let failed = |error| TransferError::local("cannot remove it", &error);
     workers
         .report
@@ -231,6 +242,7 @@ fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
     if rustix::fs::statat(&new_directory, new, AtFlags::SYMLINK_NOFOLLOW).is_ok() {
         return Err(io::Error::other(format!("{to:?} exists")));
     }
+
     rustix::fs::renameat(old_directory, old, new_directory, new)?;
     remove_empty_parents(root, from);
     Ok(())
@@ -241,6 +253,7 @@ fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(Owne
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let mut directory = rustix::fs::open(root, flags, Mode::empty())?;
     let (parents, name) = path.rsplit_once('/').unwrap_or(("", path));
+
     for part in parents.split_terminator('/') {
         let open = || rustix::fs::openat(&directory, part, flags | OFlags::NOFOLLOW, Mode::empty());
         let opened = match open() {
@@ -259,6 +272,7 @@ fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(Owne
             other => other.into(),
         })?;
     }
+
     Ok((directory, name))
 }
 
@@ -273,6 +287,7 @@ fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
     PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
 }
 
+/// Downloads one object, unless the local file already has its content.
 async fn update(
     job: Arc<Job>,
     name: String,
@@ -294,6 +309,7 @@ async fn update(
         _ if job.dry_run => return Ok(Outcome::Downloaded(object.size)),
         _ => {}
     }
+
     let (bucket, object_name) = job.remote.object(&name)?;
     let source = Source::Object(bucket, object_name);
     let download = match job.client.get(&source, None).await {
@@ -302,6 +318,7 @@ async fn update(
         }
         download => download?,
     };
+
     let root = job.directory.clone();
     let size = download.length();
     let failed = |error: io::Error| match error.kind() {
@@ -312,6 +329,7 @@ async fn update(
         .hint("remove the directory"),
         _ => TransferError::local("cannot write it", &error),
     };
+
     if size <= SMALL_BYTES {
         let mut content = Vec::with_capacity(size as usize);
         download.copy_to(&mut content, None).await?;
@@ -332,5 +350,6 @@ async fn update(
         part.fill(&download, older, meter).await?;
         job.blocking(move || part.publish()).await.map_err(failed)?;
     }
+
     Ok(Outcome::Downloaded(size))
 }

@@ -25,6 +25,7 @@ impl FromStr for Pattern {
         if text.starts_with('!') {
             return Err("`!` is not supported; combine --include and --exclude".into());
         }
+
         let glob = glob::Pattern::new(glob).map_err(|error| error.to_string())?;
         Ok(Self {
             glob,
@@ -46,6 +47,7 @@ impl Pattern {
             .match_indices('/')
             .map(|(at, _)| &path[..at])
             .chain(own);
+
         candidates.any(|candidate| {
             let name = candidate.rsplit('/').next().filter(|_| !self.anchored);
             self.glob.matches_with(name.unwrap_or(candidate), options)
@@ -97,6 +99,7 @@ mod tests {
                 .collect();
             assert_eq!(found.join(" "), expected, "{pattern}");
         }
+
         assert!(
             ["", "/", "[a", "!a"]
                 .iter()

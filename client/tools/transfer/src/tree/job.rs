@@ -63,14 +63,14 @@ impl Remote {
     }
 }
 
-/// The side that a command changes.
+/// The direction of a transfer. An upload changes the bucket, and a download changes the directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
     Upload,
     Download,
 }
 
-/// A command that works on many files.
+/// The settings and resources that all files of one transfer share.
 pub(super) struct Job {
     pub(super) client: Client,
     pub(super) directory: PathBuf,
@@ -85,7 +85,7 @@ pub(super) struct Job {
     pub(super) purges_grown: bool,
     /// Whether to upload an unchanged file whose object has an earlier key.
     pub(super) renews_key: bool,
-    /// Set if the job makes several passes.
+    /// The files that are known to be unchanged. Set only if the job makes several passes.
     pub(super) matches: Option<Matches>,
     threads: Semaphore,
 }
@@ -111,6 +111,7 @@ impl Job {
         }
     }
 
+    /// Fails if the source lacks any of the `markers`.
     pub(super) async fn check_markers(&self, direction: Direction) -> Result<(), TransferError> {
         for marker in &self.markers {
             let exists = match direction {
@@ -127,6 +128,7 @@ impl Job {
                 ));
             }
         }
+
         Ok(())
     }
 
@@ -152,6 +154,7 @@ impl Job {
         if stamp.size != object.size {
             return Ok(false);
         }
+
         let key = (name, stamp, object.file);
         if self
             .matches
@@ -160,6 +163,7 @@ impl Job {
         {
             return Ok(true);
         }
+
         // Decide this before reading: the file must have been at rest for the whole read.
         let at_rest = !stamp.is_recent();
         let same = self.starts_with(name, object).await?;
@@ -170,7 +174,8 @@ impl Job {
         Ok(same)
     }
 
-    /// Returns whether a local file starts with the content of an object, under any key.
+    /// Returns whether a local file starts with the content of an object, whichever key the object
+    /// is sealed with.
     pub(super) async fn starts_with(
         &self,
         name: &str,
@@ -182,6 +187,8 @@ impl Job {
         if self.has_cid(&path, object, usual, keys.clone()).await {
             return Ok(true);
         }
+
+        // The CID also depends on the chunk size and the key, so retry with the object's own.
         let Some(chunk_size) = self.chunk_size_of(name).await? else {
             return Ok(false);
         };
@@ -193,6 +200,7 @@ impl Job {
         Ok(self.has_cid(&path, object, chunk_size, keys).await)
     }
 
+    /// Returns whether an object is sealed with a key other than its bucket's newest.
     pub(super) async fn has_earlier_key(
         &self,
         object: &ObjectRecord,
@@ -296,6 +304,7 @@ impl Workers {
         let bytes = size.unwrap_or(0).saturating_mul(2).min(MEMORY_BYTES / 2) as u32;
         let memory = self.memory.clone().acquire_many_owned(bytes).await;
         self.report.check()?;
+
         let report = self.report.clone();
         let meter = self.report.meter();
         let work = work(name.clone(), meter.clone());

@@ -64,9 +64,9 @@ pub struct SyncOptions {
 
 /// A change to the objects or the removed versions under a prefix.
 pub enum PrefixChange {
-    /// Removes the objects, with `purge` permanently.
+    /// Removes the objects, permanently if `purge` is set.
     Remove { purge: bool },
-    /// Restores the newest version in this range of each name that is not in use.
+    /// For each name that is not in use, restores its newest removed version in this range.
     Restore(RangeInclusive<u64>),
     /// Permanently deletes the removed versions.
     PurgeRemoved,
@@ -119,7 +119,8 @@ impl Transfer {
         Ok(Self::new(job, Operation::UploadFiles(files)))
     }
 
-    /// Prepares to download the new and changed objects under a prefix, which must not be empty.
+    /// Prepares to download the new and changed objects under a prefix. Fails if the prefix has no
+    /// objects.
     pub async fn download(
         client: Client,
         directory: PathBuf,
@@ -140,7 +141,7 @@ impl Transfer {
         let mut job = upload_job(client, directory, remote, options.put).await?;
 
         if options.purges_grown && !options.dry_run {
-            // An empty purge checks the scope.
+            // Purging an empty list checks that the user has the admin scope.
             let allowed = job
                 .client
                 .purge(job.remote.bucket.clone(), Vec::new())
@@ -237,7 +238,8 @@ impl Transfer {
     }
 }
 
-/// Rejects what would fail every upload: an invalid chunk size or an unknown bucket.
+/// Creates a job, after checking for errors that would fail every upload: an invalid chunk size or
+/// an unknown bucket.
 async fn upload_job(
     client: Client,
     directory: PathBuf,
@@ -249,6 +251,7 @@ async fn upload_job(
         .map(check_chunk_size)
         .transpose()
         .map_err(wmall_client::ClientError::from)?;
+
     let mut job = Job::new(client, directory, remote);
     job.client.bucket(job.remote.bucket.clone()).await?;
     job.put = options;
@@ -271,6 +274,7 @@ async fn require_objects(job: &Arc<Job>) -> Result<(), TransferError> {
     if objects.has_next().await? {
         return Ok(());
     }
+
     let Remote { bucket, prefix } = &job.remote;
     Err(TransferError::new(
         ErrorCode::NotFound,

@@ -49,6 +49,7 @@ impl NamedFiles {
         workers: &mut Workers,
     ) -> Result<(), TransferError> {
         let unfinished = Arc::new(Unfinished::of(job).await?);
+
         let files: Vec<_> = self
             .0
             .iter()
@@ -61,6 +62,7 @@ impl NamedFiles {
             files.len() as u64,
             files.iter().map(|(_, file)| size(file)).sum(),
         );
+
         for (name, file) in files {
             let job = job.clone();
             let size = size(&file);
@@ -83,6 +85,7 @@ impl NamedFiles {
             };
             workers.start(name, Some(size), work).await?;
         }
+
         Ok(())
     }
 }
@@ -103,5 +106,6 @@ fn named_file(path: &Path) -> Result<(PathBuf, Stamp), TransferError> {
                 .hint("rename the file"),
         );
     }
+
     Ok((path.canonicalize().map_err(failed)?, Stamp::of(&metadata)))
 }

@@ -32,7 +32,9 @@ pub(super) async fn copy(
     } else {
         Removals::default()
     };
+    // Check again, in case the source was unmounted while the removals were planned.
     job.check_markers(direction).await?;
+
     // New files are copied even if too many would be removed.
     let within_limit = delete.map_or(Ok(()), |limit| planned.check(limit));
     let removals = if within_limit.is_ok() || job.dry_run {
@@ -40,10 +42,12 @@ pub(super) async fn copy(
     } else {
         Removals::default()
     };
+
     let mut counting = tokio::task::JoinSet::new();
     if workers.report.shows_progress() {
         counting.spawn_boxed(count(job.clone(), workers.report.clone(), direction));
     }
+
     match direction {
         Direction::Upload => upload::pass(job, workers, &removals).await?,
         Direction::Download => download::pass(job, workers, &removals).await?,
@@ -51,6 +55,7 @@ pub(super) async fn copy(
     within_limit
 }
 
+/// Counts the source's files and bytes for the progress bar.
 async fn count(
     job: Arc<Job>,
     report: Arc<Report>,
@@ -62,6 +67,7 @@ async fn count(
         files += 1;
         bytes = bytes.saturating_add(size);
     };
+
     if direction == Direction::Upload {
         let mut all = Files::new(&job);
         while let Some((_, local)) = all.next().await? {
@@ -75,6 +81,7 @@ async fn count(
             add(object.size);
         }
     }
+
     report.set_total(files, bytes);
     Ok(())
 }
@@ -89,11 +96,13 @@ pub(super) async fn run(
     let mut workers = Workers::new(report.clone());
     let started = work(&mut workers).await;
     let finished = workers.finish().await;
+
     let undo = if report.can_undo() {
         versions::undo_command(job, &report).await
     } else {
         Ok(None)
     };
+
     let mut summary = report.finish()?;
     let found = undo.map(|undo| summary.undo = undo);
     Ok(PassResult {

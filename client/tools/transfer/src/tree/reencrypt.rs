@@ -31,7 +31,7 @@ pub struct ReencryptOptions {
     pub strict: bool,
 }
 
-/// What one key has sealed.
+/// The number of objects and removed versions that are sealed with one key.
 #[derive(Clone, Default, Serialize, JsonSchema)]
 pub struct KeyUse {
     pub objects: u64,
@@ -82,6 +82,8 @@ impl Pass {
             .or_default());
     }
 
+    /// Re-encrypts an object that has an earlier key, and counts it under the key that it ends up
+    /// with.
     async fn object(
         self: Arc<Self>,
         name: String,
@@ -93,18 +95,22 @@ impl Pass {
             self.count(id, |key| key.objects += 1);
             return Ok(Outcome::Unchanged);
         }
+
         let (bucket, name) = self.job.remote.object(&name)?;
         let moved = match self.ids.contains(&id) {
             true => self.job.client.reencrypt(&bucket, &name).await.map_err(TransferError::from),
             false => Err(TransferError::new(ErrorCode::Corrupt, "no key of the bucket has sealed it")
                 .hint("if another copy of the keyring has the key, add it with `wmall seal restore --from`")),
         };
+
         self.count(if moved.is_ok() { self.current() } else { id }, |key| {
             key.objects += 1
         });
         moved.map(|()| Outcome::Uploaded(size))
     }
 
+    /// Counts a removed version, or purges it if it has an earlier key and `purges` is set.
+    /// Noncurrent versions are never purged.
     async fn version(
         self: Arc<Self>,
         name: String,
@@ -116,6 +122,7 @@ impl Pass {
             }
             id => id?,
         };
+
         let is_kept = entry.record.due_ms == KEPT_MS;
         self.kept
             .fetch_add((is_kept && id != self.current()).into(), Relaxed);
@@ -123,6 +130,7 @@ impl Pass {
             self.count(id, |key| key.removed_versions += 1);
             return Ok(Outcome::Unchanged);
         }
+
         let (bucket, name) = self.job.remote.object(&name)?;
         Ok(self
             .job
@@ -142,6 +150,7 @@ impl Pass {
                 .await?;
         }
         workers.finish().await?;
+
         let mut versions = Versions::new(&self.job, ALL_VERSIONS);
         while let Some((name, entry)) = versions.next().await? {
             workers
@@ -150,6 +159,7 @@ impl Pass {
                 })
                 .await?;
         }
+
         Ok(())
     }
 }
@@ -163,12 +173,14 @@ async fn keys(job: &Job) -> Result<SealKeys, TransferError> {
             .await?
             .ok_or_else(|| TransferError::usage(format!("bucket {bucket} is not sealed")))
     };
+
     if !job.dry_run && !job.client.supports_attributes().await? {
         return Err(
             TransferError::new(ErrorCode::Unsupported, "this needs feature level 7")
                 .hint("run `wmall upgrade finalize`"),
         );
     }
+
     if !job.dry_run && !read().await?.binds() {
         job.client
             .change_keyring(bucket, KeyringChange::Rotate(Vec::new()))
@@ -190,6 +202,7 @@ pub async fn reencrypt(
     };
     let mut job = Job::new(client, PathBuf::new(), remote);
     job.dry_run = options.dry_run;
+
     if !options.dry_run
         && matches!(
             job.client.versioning(bucket.clone()).await?,
@@ -202,11 +215,13 @@ pub async fn reencrypt(
         )
         .hint("remove the default with S3's PutObjectLockConfiguration while this runs"));
     }
+
     let keys = keys(&job).await?;
     if options.strict {
         // Running writers use an earlier key for up to two seconds. Their objects must be in the listing.
         tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     }
+
     let pass = Arc::new(Pass {
         job: Arc::new(job),
         ids: keys.ids(),

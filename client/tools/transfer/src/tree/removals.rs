@@ -17,9 +17,10 @@ use crate::error::TransferError;
 /// Number of removals that the default limit always allows.
 const FEW: u64 = 10;
 
-/// The most that one pass may remove.
+/// The maximum number of files that one pass may remove.
 #[derive(Debug, Clone, Copy)]
 pub enum Limit {
+    /// Half of the destination's files, but at least `FEW`.
     Default,
     Files(u64),
     Percent(u64),
@@ -65,6 +66,7 @@ impl Removals {
         let mut has_content = false;
         // Nothing is known about the files below an unreadable directory or a symbolic link, so their objects stay.
         let mut unknown = Parents::default();
+
         while let Some(Pair {
             name,
             local,
@@ -76,6 +78,7 @@ impl Removals {
             } else {
                 local.is_some()
             });
+
             match (direction, local, remote) {
                 (_, Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
                 (Direction::Upload, Some(Local::File(stamp)), _) => has_content |= stamp.size > 0,
@@ -89,6 +92,7 @@ impl Removals {
                 (Direction::Download, _, None) => {}
             }
         }
+
         if !has_content && !plan.is_empty() {
             return Err(TransferError::new(ErrorCode::Unsafe,
                 "the source has no content, so --delete would remove everything; nothing was changed",
@@ -104,6 +108,7 @@ impl Removals {
         if count <= allowed {
             return Ok(());
         }
+
         let reason = format!(
             "--delete would remove {count} of {} files, but the limit is {allowed}; nothing was removed",
             self.total

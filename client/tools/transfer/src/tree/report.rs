@@ -51,7 +51,8 @@ pub(super) enum Outcome {
     Trashed,
     Restored,
     Unchanged,
-    /// A skipped file that belongs in the destination.
+    /// The file belongs in the destination, but was skipped. This prevents `--delete` from removing
+    /// anything.
     Unstored(&'static str),
     Skipped(&'static str),
 }
@@ -181,6 +182,7 @@ impl Report {
             reason: reason.into(),
             hint: hint.into(),
         };
+
         if matches!(outcome, Ok(Outcome::Unstored(_)) | Err(_)) {
             state.unstored.get_or_insert_with(|| name.clone());
         }
@@ -188,6 +190,7 @@ impl Report {
             let hash = state.hasher.hash_one(name.as_str());
             state.trashed.insert(hash);
         }
+
         let action = match outcome {
             Ok(Outcome::Uploaded(bytes)) => state.copied(bytes, "upload"),
             Ok(Outcome::Downloaded(bytes)) => state.copied(bytes, "download"),
@@ -217,6 +220,7 @@ impl Report {
                     &mut state.summary.failures,
                     problem(failure.code.as_str(), &failure.reason, &failure.hint),
                 );
+
                 state.cluster_failures += u32::from(failure.code.is_cluster_wide());
                 if state.cluster_failures >= MAX_CLUSTER_FAILURES {
                     state.fatal.get_or_insert(failure);
@@ -224,6 +228,7 @@ impl Report {
                 return;
             }
         };
+
         state.cluster_failures = 0;
         if let Some(changes) = &mut state.plan {
             changes.push(PlannedChange { action, name });
@@ -243,9 +248,9 @@ impl Report {
         }
     }
 
-    /// Decides whether `--delete` may remove anything, after all files were copied.
+    /// Fails if `--delete` must not remove anything. Call this after copying has finished.
     pub(super) fn allow_removals(&self) -> Result<(), TransferError> {
-        // That file may be the new name of one that would be removed.
+        // A file that was not copied may be the renamed version of a file that would be removed.
         self.state().unstored.as_ref().map_or(Ok(()), |name| {
             Err(TransferError::new(
                 TransferCode::FilesFailed,
@@ -288,6 +293,7 @@ impl Report {
         if let Some(mut changes) = plan {
             self.flush_changes(&mut changes)?;
         }
+
         summary.failures.sort();
         summary.skips.sort();
         Ok(summary)
@@ -307,7 +313,8 @@ impl TransferSummary {
         self.copied + self.removed > 0
     }
 
-    /// Returns the names and codes of the skipped and failed files. A reason may differ in every pass.
+    /// Returns the names and codes of the skipped and failed files. The reasons are omitted,
+    /// because they may differ from pass to pass.
     pub fn problems(&self) -> Vec<(String, String)> {
         self.skips
             .iter()
@@ -321,6 +328,7 @@ impl TransferSummary {
         if self.failed == 0 {
             return Ok(());
         }
+
         Err(TransferError::new(
             TransferCode::FilesFailed,
             format!("files that failed: {}", self.failed),

@@ -1,4 +1,5 @@
-//! Recognises files that may be half written. Under retention, such a half could not be replaced.
+//! Detects files that may be partly written. In a bucket with retention, a partial upload could not
+//! be replaced.
 
 use std::collections::HashSet;
 use std::fs;
@@ -16,7 +17,7 @@ use crate::error::TransferError;
 /// Default of `--min-age` for `--watch` in a bucket with retention.
 const RETAINED_MIN_AGE: Duration = Duration::from_secs(600);
 
-/// What one pass requires of a file before it uploads the file.
+/// The checks with which one pass avoids uploading partly written files.
 pub(super) struct Unfinished {
     min_age: Duration,
     pub(super) is_retained: bool,
@@ -46,6 +47,7 @@ impl Unfinished {
         } else {
             Duration::ZERO
         };
+
         Ok(Self {
             min_age: job.min_age.unwrap_or(default),
             is_retained,
@@ -67,6 +69,7 @@ impl Unfinished {
         if !self.checks_writers {
             return None;
         }
+
         let mut written = self.written.lock().await;
         // A file that changed after the last listing may have a new writer.
         if written
@@ -78,6 +81,7 @@ impl Unfinished {
                 .await
                 .ok();
         }
+
         written.as_ref()?.1.contains(&path.canonicalize().ok()?).then(|| {
             Err(TransferError::new(ErrorCode::Changed,
                 "a process has it open for writing, and retention would lock its present content",

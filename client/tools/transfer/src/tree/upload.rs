@@ -22,8 +22,8 @@ use crate::error::TransferError;
 /// Number of attempts for a file that keeps changing.
 const ATTEMPTS: u32 = 3;
 
-/// Uploads the new and changed files. Then removes the planned objects, so that a renamed
-/// file is never absent under both names.
+/// Uploads the new and changed files. The objects in `removals` are removed only afterwards, so
+/// that a renamed file is never absent under both names.
 pub(super) async fn pass(
     job: &Arc<Job>,
     workers: &mut Workers,
@@ -53,10 +53,12 @@ pub(super) async fn pass(
         }
     }
     workers.finish().await?;
+
     if removals.is_empty() {
         return Ok(());
     }
     workers.report.allow_removals()?;
+
     let mut comparison = Comparison::new(job);
     while let Some(Pair {
         name,
@@ -76,6 +78,7 @@ pub(super) async fn pass(
             _ => {}
         }
     }
+
     Ok(())
 }
 
@@ -90,6 +93,7 @@ pub(super) async fn remove(
     if job.dry_run {
         return Ok(Outcome::Removed);
     }
+
     match job
         .client
         .remove(bucket, name, Condition::Match(object.file), purge)
@@ -108,6 +112,7 @@ pub(super) async fn remove(
     }
 }
 
+/// Uploads one file, unless its object is up to date.
 async fn update(
     job: Arc<Job>,
     unfinished: Arc<Unfinished>,
@@ -124,11 +129,13 @@ async fn update(
         {
             return Ok(Outcome::Unchanged);
         }
+
         // Two versions share chunks only if they have the same chunk size.
         if chunk_size.is_none() && stamp.size > SMALL_BYTES {
             chunk_size = job.chunk_size_of(&name).await?;
         }
     }
+
     let object = Some(job.remote.object(&name)?);
     let options = PutOptions {
         object,
@@ -137,6 +144,7 @@ async fn update(
         ..job.put.clone()
     };
     let outcome = upload(&job, &unfinished, job.directory.join(&name), stamp, options).await?;
+
     if let (Outcome::Uploaded(size), Some(old)) = (&outcome, remote)
         && job.purges_grown
         && !job.dry_run
@@ -148,6 +156,7 @@ async fn update(
             .purge_versions_of(&bucket, &name, Some(old.file))
             .await?;
     }
+
     Ok(outcome)
 }
 
@@ -167,10 +176,12 @@ pub(super) async fn upload(
         if job.dry_run {
             return Ok(Outcome::Uploaded(stamp.size));
         }
+
         let wait = stamp.time_to_settle();
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
+
         let error = match attempt(job, &path, stamp, options.clone()).await {
             Ok(()) => return Ok(Outcome::Uploaded(stamp.size)),
             Err(error) if error.code() == ErrorCode::Changed && attempts.next().is_some() => {
@@ -186,6 +197,7 @@ pub(super) async fn upload(
             Err(ClientError::Local { source, .. }) => source,
             Err(error) => return Err(error.into()),
         };
+
         return match error.kind() {
             ErrorKind::NotFound => Ok(Outcome::Unstored("it was removed meanwhile")),
             _ => Err(TransferError::local("cannot read it", &error)),
@@ -212,6 +224,7 @@ async fn attempt(
             .await
             .map(drop);
     }
+
     let chunk_size = options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
     let keys = job.client.seal_keys(&job.remote.bucket).await?;
     let opening = move || {
@@ -219,6 +232,7 @@ async fn attempt(
         if !stamp.still_describes(&file)? {
             return Ok(None);
         }
+
         // The stamp of a recently changed file may miss a write, so two reads must give the same CID.
         let expected = if stamp.is_recent() {
             content::cid(&file, stamp.size, chunk_size, keys)?
@@ -232,6 +246,7 @@ async fn attempt(
         .await
         .map_err(unreadable)?
         .ok_or_else(changed)?;
+
     options.before_commit = Some(Arc::new(move |cid, size| {
         let same = size == stamp.size && expected.is_none_or(|expected| expected == cid);
         if same && stamp.still_describes(&handle).map_err(unreadable)? {

@@ -1,4 +1,5 @@
-//! Works on the removed versions under a prefix: restores them, purges them, and finds those of a run.
+//! Restores and purges the removed versions under a prefix, and builds the command that undoes a
+//! run's removals.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -14,8 +15,8 @@ use crate::error::TransferError;
 
 pub const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
 
-/// Returns a number that grows with the time of a version's removal. With versioning, its own number is the time of its write,
-/// in microseconds.
+/// Returns a number that orders versions by their time of removal. With versioning, the version
+/// number is the time of the write in microseconds, so the time of removal is used instead.
 fn removal_number(entry: &TrashEntry) -> u64 {
     if entry.record.due_ms == KEPT_MS {
         entry.record.removed_ms * 1000
@@ -58,6 +59,7 @@ impl<'a> Versions<'a> {
                 self.range.contains(&entry.version) || self.range.contains(&removal_number(entry))
             }));
         }
+
         Ok(self.page.front())
     }
 
@@ -77,11 +79,12 @@ impl<'a> Versions<'a> {
             .map(|entry| (below(&entry).unwrap_or_default(), entry)))
     }
 
-    /// Returns the version of the next name that was removed last.
+    /// Consumes all versions of the next name, and returns the most recently removed version.
     async fn next_newest(&mut self) -> Result<Option<(String, TrashEntry)>, TransferError> {
         let Some((name, mut newest)) = self.next().await? else {
             return Ok(None);
         };
+
         while self
             .peek()
             .await?
@@ -94,6 +97,7 @@ impl<'a> Versions<'a> {
                 newest = later;
             }
         }
+
         Ok(Some((name, newest)))
     }
 }
@@ -127,6 +131,7 @@ async fn restore(
             .await?
             .map_or(Outcome::Restored, |_| Outcome::Unchanged));
     }
+
     match job
         .client
         .restore(job.remote.bucket.clone(), object, version)
@@ -149,7 +154,10 @@ pub(super) async fn purge_all(
             job.client.purge(job.remote.bucket.clone(), list).await
         }
     };
+
     while versions.peek().await?.is_some() {
+        // Purge the whole page in one request. If a version is locked, purge the versions one by
+        // one instead.
         let has_locks = match purge(
             versions
                 .page
@@ -162,6 +170,7 @@ pub(super) async fn purge_all(
             Err(error) if error.code() == ErrorCode::Locked => true,
             purged => purged.map(|()| false)?,
         };
+
         while !versions.page.is_empty()
             && let Some((name, entry)) = versions.next().await?
         {
@@ -178,6 +187,7 @@ pub(super) async fn purge_all(
             );
         }
     }
+
     Ok(())
 }
 
@@ -195,6 +205,7 @@ pub(super) async fn undo_command(
             last = last.max(Some(removal_number(&entry)));
         }
     }
+
     let place = format!("{}/{}", job.remote.bucket, job.remote.prefix).replace('\'', r"'\''");
     Ok(last.map(|last| format!("wmall undelete -r '{place}' --versions {first}-{last}")))
 }

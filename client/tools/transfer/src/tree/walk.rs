@@ -10,7 +10,7 @@ use super::filter::Filter;
 use crate::error::{TransferCode, TransferError};
 use crate::part_file::is_part_name;
 
-/// What a local path is.
+/// The kind of entry found at a local path.
 pub(super) enum Local {
     File(Stamp),
     /// A symbolic link, device, pipe, socket or unfinished download, with the reason to skip it.
@@ -53,8 +53,10 @@ impl<'a> Walk<'a> {
             let name = entry.file_name();
             let is_directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
             let text = name.to_string_lossy();
-            // With its slash, a directory sorts where the names of its objects do.
+            // The trailing slash makes a directory sort in the same position as the names of its
+            // objects.
             let path = format!("{directory}{text}{}", if is_directory { "/" } else { "" });
+
             let wanted = match is_directory {
                 true => !self.filter.excludes(&path),
                 // A symbolic link may stand for a directory, whose objects must be protected from `--delete`.
@@ -67,6 +69,7 @@ impl<'a> Walk<'a> {
                 paths.push((path, name.to_str().is_some()));
             }
         }
+
         paths.sort_unstable_by(|a, b| b.cmp(a));
         self.pending.append(&mut paths);
         Ok(())
@@ -76,6 +79,7 @@ impl<'a> Walk<'a> {
         if path.is_empty() || path.ends_with('/') {
             return self.read_directory(path).map(|()| None);
         }
+
         let metadata = std::fs::symlink_metadata(self.root.join(path))?;
         Ok(Some(match metadata.file_type() {
             _ if path.rsplit('/').next().is_some_and(is_part_name) => {
@@ -102,6 +106,7 @@ impl Iterator for Walk<'_> {
                     Local::Failed(failure.hint("rename it, or skip it with --exclude")),
                 ));
             }
+
             let visited = self.visit(&path);
             // Without this check, a directory that was unmounted or renamed would look as if its files were deleted.
             if !matches!(visited, Ok(Some(_)))
@@ -115,10 +120,11 @@ impl Iterator for Walk<'_> {
                     Local::Failed(TransferError::new(TransferCode::Local, reason)),
                 ));
             }
+
             match visited {
                 Ok(Some(local)) => return Some((path, local)),
                 Ok(None) => {}
-                // It was removed after its directory was read.
+                // The entry was removed after its directory was read.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => {
                     return Some((
@@ -143,6 +149,7 @@ mod tests {
             std::fs::create_dir_all(root.path().join(name).parent().unwrap()).unwrap();
             std::fs::write(root.path().join(name), "").unwrap();
         }
+
         names.sort_unstable();
         let found: Vec<_> = Walk::new(root.path(), &Filter::default())
             .map(|(path, _)| path)
@@ -159,8 +166,10 @@ mod tests {
         ["a", "b", "c"]
             .iter()
             .for_each(|name| std::fs::write(root.join(name), "").unwrap());
+
         let mut walk = Walk::new(&root, &filter);
         assert!(matches!(walk.next(), Some((_, Local::File(_)))));
+
         std::fs::rename(&root, parent.path().join("moved")).unwrap();
         std::fs::create_dir(&root).unwrap();
         assert!(matches!(walk.next(), Some((path, Local::Failed(_))) if path.is_empty()));

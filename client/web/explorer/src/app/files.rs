@@ -55,6 +55,7 @@ pub(super) fn respond(request: &Request, path: &str) -> Option<Response> {
     let file = FILES
         .iter()
         .find(|file| file.path == path && !request.is_post)?;
+
     let head = [
         (header::CONTENT_TYPE, file.kind),
         (header::ETAG, &file.tag),
@@ -62,6 +63,7 @@ pub(super) fn respond(request: &Request, path: &str) -> Option<Response> {
         (header::VARY, "accept-encoding"),
     ];
     let canonical = format!("/app/{path}");
+
     Some(
         match file
             .gzip

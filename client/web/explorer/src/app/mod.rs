@@ -1,7 +1,8 @@
 //! Serves the phone wallet and the till screen under `/app/`. Their source is in `client/web/app`.
 //!
-//! They keep their keys and verify their proofs on the device. This server signs nothing: it relays their calls to the
-//! validators, and their encrypted messages and delivery addresses to the store.
+//! Both apps keep their keys and verify proofs on the device. This server signs nothing: it relays
+//! the apps' calls to the validators, and their encrypted messages and delivery addresses to the
+//! store.
 
 mod files;
 mod relay;
@@ -27,7 +28,8 @@ use crate::sign_in::{Seal, secret};
 use crate::site::Site;
 
 const CHALLENGE_MS: u64 = 60_000;
-/// The app signs in again by itself, so a replaced key loses its view within this time.
+/// The lifetime of a session, which limits how long a replaced key keeps read access. The app signs
+/// in again automatically.
 const SESSION_MS: u64 = 5 * 60_000;
 const MAX_BODY: usize = 128 << 10;
 
@@ -56,6 +58,7 @@ impl App {
                 .filter(|address| address.ip().is_loopback())?;
             Some(format!("{scheme}://localhost:{}", address.port()))
         });
+
         Self {
             origins: [url.into()].into_iter().chain(local).collect(),
             seal: Seal::new(),
@@ -64,6 +67,7 @@ impl App {
         }
     }
 
+    /// Returns the account of the request's session token, or `None` if there is no token.
     fn account(&self, request: &Request) -> Result<Option<AccountId>> {
         let Some(token) = request
             .header(header::AUTHORIZATION)
@@ -71,6 +75,7 @@ impl App {
         else {
             return Ok(None);
         };
+
         let expired = || PageError {
             status: StatusCode::UNAUTHORIZED,
             ..denied("the session has ended", "Sign in again.")
@@ -88,6 +93,7 @@ impl App {
             .seal
             .open("challenge", form.text("ticket"), now_ms())
             .ok_or_else(|| invalid("the challenge has expired"))?;
+
         let signer = self
             .origins
             .iter()
@@ -100,6 +106,7 @@ impl App {
             ))
             .hint("Open that URL, or correct the explorer's --url.")
         })?;
+
         if !site.chain.signs_for(&key, &account).await? {
             return Err(PageError {
                 code: "wrong_key",
@@ -109,17 +116,20 @@ impl App {
                 )
             });
         }
+
         Ok(
             json!({ "token": self.seal.close("session", &account.to_string(), now_ms() + SESSION_MS) }),
         )
     }
 
-    /// Stores the ciphertext that an order cites, so that nobody can store anything else. An empty body deletes it.
+    /// Stores an order's encrypted delivery address, or deletes it if the body is empty. Only the
+    /// ciphertext that the order cites is accepted, so that callers cannot store arbitrary data.
     async fn address(&self, site: &Site, request: &Request, id: u64) -> Result<Value> {
         let buyer = self
             .account(request)?
             .ok_or_else(|| denied("this page is not public", "Sign in again."))?;
         let bytes = request.body(MAX_BODY).await?;
+
         let found: Option<WholeOrder> = site
             .chain
             .mall(Query::Order {
@@ -135,6 +145,7 @@ impl App {
             .delivery
             .as_ref()
             .ok_or_else(|| invalid("this order has no address"))?;
+
         match (bytes.is_empty(), order.awaits_shipping()) {
             (true, true) => {
                 return Err(invalid(
@@ -154,6 +165,7 @@ impl App {
             // A late retry must not bring back an address that the shop has deleted.
             (false, false) => {}
         }
+
         Ok(Value::Null)
     }
 
@@ -163,6 +175,7 @@ impl App {
                 .hint("Its operator adds --mailbox-bucket.")
         };
         let service = self.mail.get().ok_or_else(off)?;
+
         let result = if request.is_post {
             let caller = self
                 .account(request)?
@@ -172,6 +185,7 @@ impl App {
         } else {
             service.check().await.map(|()| Value::Null)
         };
+
         Ok(match result {
             Ok(body) => (StatusCode::OK, body),
             Err(error) if error.is_temporary() => {
@@ -231,12 +245,14 @@ impl App {
         if let Some(file) = files::respond(request, &path.join("/")) {
             return file;
         }
+
         let result = match path {
             ["mail"] => Box::pin(self.mail(request)).await,
             _ => Box::pin(self.call(site, request, path))
                 .await
                 .map(|body| (StatusCode::OK, body)),
         };
+
         let (status, body) = result.unwrap_or_else(|error| (error.status, error.json()));
         (
             status,

@@ -32,7 +32,7 @@ const METHODS: [&str; 16] = [
     "query",
     "parameters",
 ];
-/// The calls in progress, including those whose callers have left.
+/// Limits the calls in progress, including calls whose callers have disconnected.
 static CALLS: Semaphore = Semaphore::const_new(1024);
 const MAX_WAIT_MS: u64 = 2000;
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,6 +60,7 @@ impl Relay {
             .get(index)
             .zip(chain.addresses().get(index))
             .ok_or_else(|| not_found("there is no such validator"))?;
+
         let mut slot = slot.lock().await;
         match slot.clone().filter(|known| known.is_connected()) {
             Some(known) => Ok(known),
@@ -85,6 +86,7 @@ impl Relay {
         {
             return Err(invalid("the explorer does not relay this method"));
         }
+
         if let ("chain_wait", Some(wait)) = (method.as_str(), params.get_mut(2)) {
             *wait = json!(wait.as_u64().unwrap_or(0).min(MAX_WAIT_MS));
         }
@@ -94,10 +96,12 @@ impl Relay {
                 .map(|account| account.to_string())
                 .unwrap_or_default()
         );
+
         let late = || unavailable("timeout", "the validator does not respond");
         let connection = tokio::time::timeout(TIMEOUT, self.connection(chain, index))
             .await
             .map_err(|_| late())??;
+
         // The call outlives a caller that gives up, so that a dead connection is noticed.
         let slot = self.0[index].clone();
         let place = CALLS
@@ -115,6 +119,7 @@ impl Relay {
             }
             result
         });
+
         match call.await.map_err(|_| late())?.map_err(|_| late())? {
             Ok(result) => Ok(json!({ "jsonrpc": "2.0", "id": id, "result": result })),
             Err(Error::Call(error)) => Ok(json!({ "jsonrpc": "2.0", "id": id, "error": error })),
